@@ -47,6 +47,12 @@ pub fn browser() -> Result<PathBuf, String> {
     npm_packages("converse")
 }
 
+/// The folder of [`browser`], for a script that controls Firefox.
+pub fn firefox() -> Result<PathBuf, String> {
+    require("firefox-esr")?;
+    npm_packages("converse")
+}
+
 /// The folder of the npm packages that web clients are built with. It also contains the test scripts.
 pub fn libraries() -> Result<PathBuf, String> {
     npm_packages("web")

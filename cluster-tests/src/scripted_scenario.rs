@@ -4,7 +4,7 @@ use crate::driver::TIMEOUT;
 use std::io::{BufRead, BufReader, Read, Seek, Write};
 use std::process::{Command, Stdio};
 use stentor_testkit::process::{ChildProcess, last_lines};
-use stentor_testkit::server::StandaloneServer;
+use stentor_testkit::server::{StandaloneServer, TestServer};
 
 /// The number of log lines that are shown when a scenario fails.
 const LOG_LINES: usize = 60;
@@ -15,6 +15,35 @@ const LOG_LINES: usize = 60;
 /// # Errors
 /// The scenario failed. The error has its output.
 pub fn run_script(command: &mut Command, server: &StandaloneServer) -> Result<String, String> {
+    run(command, |line| operate(server, line))
+}
+
+/// Like [`run_script`], but also kills the server and starts it again if the scenario prints `restart`.
+///
+/// # Errors
+/// The scenario failed. The error has its output.
+pub fn run_script_with_restarts(
+    command: &mut Command,
+    server: &mut StandaloneServer,
+) -> Result<String, String> {
+    run(command, |line| match line {
+        "restart" => server.restart().map(|()| Some("null".to_owned())),
+        _ => operate(server, line),
+    })
+}
+
+/// Runs the command in a line of a scenario's output, and returns its result. `None` if the line is no command.
+fn operate(server: &StandaloneServer, line: &str) -> Result<Option<String>, String> {
+    let Some(words) = line.strip_prefix("stentor ") else { return Ok(None) };
+    let words: Vec<&str> = std::iter::once("--json").chain(words.split(' ')).collect();
+    Ok(Some(server.run_command(&words)?.replace('\n', " ")))
+}
+
+/// Runs a scenario. `respond` gets each line of its output, and returns the response if the line is a request.
+fn run(
+    command: &mut Command,
+    mut respond: impl FnMut(&str) -> Result<Option<String>, String>,
+) -> Result<String, String> {
     let fault = |error: std::io::Error| error.to_string();
     let mut log = tempfile::tempfile().map_err(fault)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.try_clone().map_err(fault)?);
@@ -23,9 +52,7 @@ pub fn run_script(command: &mut Command, server: &StandaloneServer) -> Result<St
     let output = BufReader::new(scenario.child().stdout.take().ok_or("no standard output")?);
     let mut printed = String::new();
     for line in output.lines().map_while(Result::ok) {
-        if let Some(words) = line.strip_prefix("stentor ") {
-            let words: Vec<&str> = std::iter::once("--json").chain(words.split(' ')).collect();
-            let response = server.run_command(&words)?.replace('\n', " ");
+        if let Some(response) = respond(&line)? {
             writeln!(input, "{response}").map_err(fault)?;
         } else {
             printed += &line;

@@ -2,9 +2,19 @@
 --
 --     options = { words = ["casino", "lottery"] }
 
+-- Matches each word as it is written, also one such as "c++" or "t.me". The longest goes first.
+local choices = {}
+for _, word in options.words do
+    if word ~= "" then
+        table.insert(choices, (word:gsub("[\\.+*?()|%[%]{}^$]", "\\%0")))
+    end
+end
+table.sort(choices, function(one, other)
+    return #one > #other
+end)
 -- An empty pattern would match everywhere. `\b\B` matches nowhere.
-local choices = if #options.words > 0 then table.concat(options.words, "|") else "\\b\\B"
-local words = regex(`(?i)\\b({choices})\\b`)
+local pattern = if #choices > 0 then table.concat(choices, "|") else "\\b\\B"
+local words = regex("(?i)\\b{start-half}(" .. pattern .. ")\\b{end-half}")
 local link = regex("(?i)https?://")
 
 function sent(message, it)

@@ -3,15 +3,19 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 use stentor_testkit::client::TestClient;
 use stentor_testkit::process::{ChildProcess, child_command, free_address};
@@ -27,8 +31,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// A host without certificate files. `pubsub.h.example` has no DNS address.
 const HOST: &str = "h.example";
 
+/// The certificates that Let's Encrypt issues in a week for one exact set of names. Pebble has no such limit.
+const DUPLICATES_MAX: usize = 5;
+
 struct PebbleCa {
+    /// The address of the limiter in front of Pebble.
     directory: SocketAddr,
+    limiter: Arc<DuplicateLimiter>,
     dns: SocketAddr,
     /// The proxy that Pebble uses as port 80 of each name.
     port_80: FaultProxy,
@@ -78,7 +87,8 @@ impl PebbleCa {
         let root = request(handshake(management, "127.0.0.1", &own).unwrap(), "GET /roots/0", "");
         fs::write(folder.join("root.pem"), &root).unwrap();
         let root = CertificateDer::from_pem_slice(root.as_bytes()).unwrap();
-        Self { directory, dns, port_80, root, _processes: processes }
+        let (directory, limiter) = DuplicateLimiter::start(cluster, directory, own);
+        Self { directory, limiter, dns, port_80, root, _processes: processes }
     }
 
     fn resolve(&self, name: &str) {
@@ -100,6 +110,95 @@ impl PebbleCa {
     /// The certificate that a port presents for a name. It must be from this CA, and valid for the name.
     fn served_certificate(&self, address: SocketAddr, name: &str) -> Result<Vec<u8>> {
         Ok(handshake(address, name, &self.root)?.conn.peer_certificates().unwrap()[0].to_vec())
+    }
+}
+
+/// An HTTPS proxy in front of Pebble, which refuses an order for names that have had too many certificates.
+struct DuplicateLimiter {
+    pebble: SocketAddr,
+    /// The root of Pebble's own certificate.
+    root: CertificateDer<'static>,
+    /// The sorted names of the latest order. A cluster has one order at a time.
+    ordered: Mutex<Vec<String>>,
+    /// The sorted names of each certificate.
+    issued: Mutex<Vec<Vec<String>>>,
+}
+
+impl DuplicateLimiter {
+    fn start(
+        cluster: &TestCluster,
+        pebble: SocketAddr,
+        root: CertificateDer<'static>,
+    ) -> (SocketAddr, Arc<Self>) {
+        let read = |file: &str| fs::read(cluster.folder().join(file)).unwrap();
+        let chain: Vec<_> = CertificateDer::pem_slice_iter(&read("chain.pem")).flatten().collect();
+        let key = PrivateKeyDer::from_pem_slice(&read("key.pem")).unwrap();
+        let tls =
+            ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let tls = Arc::new(tls.with_single_cert(chain, key).unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let limiter = Arc::new(Self { pebble, root, ordered: Mutex::default(), issued: Mutex::default() });
+        let shared = Arc::clone(&limiter);
+        thread::spawn(move || {
+            for socket in listener.incoming().flatten() {
+                let stream = StreamOwned::new(ServerConnection::new(Arc::clone(&tls)).unwrap(), socket);
+                let limiter = Arc::clone(&shared);
+                thread::spawn(move || limiter.serve(stream));
+            }
+        });
+        (address, limiter)
+    }
+
+    /// Responds to one request, and closes the connection.
+    fn serve(&self, mut stream: StreamOwned<ServerConnection, TcpStream>) -> io::Result<()> {
+        let mut reader = BufReader::new(&mut stream);
+        let (mut head, mut length) = (String::new(), 0);
+        for line in reader.by_ref().lines() {
+            let line = line?;
+            if line.is_empty() {
+                break;
+            }
+            if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
+                length = value.trim().parse::<usize>().unwrap();
+            }
+            head.extend([line.as_str(), "\r\n"]);
+        }
+        let mut body = vec![0; length];
+        reader.read_exact(&mut body)?;
+        let mut response = Vec::new();
+        if self.admit(&body) {
+            let mut pebble = handshake(self.pebble, "127.0.0.1", &self.root).map_err(io::Error::other)?;
+            pebble.write_all(&[head.as_bytes(), b"Connection: close\r\n\r\n", &body].concat())?;
+            pebble.read_to_end(&mut response)?;
+        } else {
+            let problem = json!({
+                "type": "urn:ietf:params:acme:error:rateLimited", "status": 429,
+                "detail": "too many certificates (5) already issued for this exact set of identifiers in the last 168h0m0s",
+            });
+            let headers =
+                "Retry-After: 122400\r\nContent-Type: application/problem+json\r\nConnection: close";
+            write!(response, "HTTP/1.1 429 Too Many Requests\r\n{headers}\r\n\r\n{problem}")?;
+        }
+        stream.write_all(&response)?;
+        stream.conn.send_close_notify();
+        stream.flush()
+    }
+
+    /// Records a new order, or its finalization (RFC 8555 7.4). Returns false if an order exceeds the limit.
+    fn admit(&self, body: &[u8]) -> bool {
+        let signed: Value = serde_json::from_slice(body).unwrap_or_default();
+        let payload = URL_SAFE_NO_PAD.decode(signed["payload"].as_str().unwrap_or_default()).unwrap();
+        let payload: Value = serde_json::from_slice(&payload).unwrap_or_default();
+        let (mut ordered, mut issued) = (self.ordered.lock(), self.issued.lock());
+        if payload["csr"].is_string() {
+            issued.push(ordered.clone());
+        }
+        let Some(identifiers) = payload["identifiers"].as_array() else { return true };
+        *ordered = identifiers.iter().map(|one| one["value"].as_str().unwrap().to_owned()).collect();
+        ordered.sort();
+        issued.iter().filter(|names| **names == *ordered).count() < DUPLICATES_MAX
     }
 }
 
@@ -302,16 +401,67 @@ fn secret_changes(
     Ok(())
 }
 
+/// Starts a cluster of the one member `a`, which Pebble can reach.
+fn launch_alone(cluster: &mut TestCluster, pebble: &PebbleCa) -> Result {
+    let challenges = free_address().unwrap();
+    pebble.port_80.redirect(challenges);
+    pebble.port_80.restore();
+    let settings = pebble.settings(cluster, challenges);
+    cluster.launch("a", &settings)?;
+    Ok(())
+}
+
+/// An operator needs many tries to get a DNS record right, and requests an order after each.
+#[test]
+#[ignore = "needs PostgreSQL, Pebble"]
+fn request_for_a_refused_name_orders_no_duplicate() -> Result {
+    let (mut cluster, pebble, _) = prepare(&["a"], 90 * 86_400)?;
+    launch_alone(&mut cluster, &pebble)?;
+    let refusals =
+        |cluster: &TestCluster| cluster.full_log("a").matches("the CA refused a domain name").count();
+    for requests in 0..=DUPLICATES_MAX {
+        if requests > 0 {
+            cluster.run_json("a", &["certificate", "renew", HOST])?;
+        }
+        cluster.wait_until("the name is refused", |cluster| Ok(refusals(cluster) > requests))?;
+        assert_eq!(pebble.limiter.issued.lock().len(), 1);
+    }
+    assert_eq!(entry(&cluster, "a", HOST)?["order"], "planned");
+
+    pebble.resolve("pubsub.h.example");
+    cluster.run_json("a", &["certificate", "renew", HOST])?;
+    let complete = wait_for(&cluster, "a", HOST, "missing_names", &json!({}))?;
+    assert_eq!(complete["names"], json!([HOST, "pubsub.h.example", "rooms.h.example"]));
+    assert_eq!(refusals(&cluster), DUPLICATES_MAX + 1, "a request is served once");
+
+    // With no name missing, a request can only be for a new key.
+    cluster.run_json("a", &["certificate", "renew", HOST])?;
+    cluster.wait_until("it is replaced", |_| Ok(pebble.limiter.issued.lock().len() == 3))?;
+    Ok(())
+}
+
+/// The limit counts the certificates of all accounts, such as those of earlier installations.
+#[test]
+#[ignore = "needs PostgreSQL, Pebble"]
+fn limit_of_duplicates_does_not_delay_more_names() -> Result {
+    let (mut cluster, pebble, _) = prepare(&["a"], 90 * 86_400)?;
+    *pebble.limiter.issued.lock() = vec![vec![HOST.to_owned(), "rooms.h.example".to_owned()]; DUPLICATES_MAX];
+    launch_alone(&mut cluster, &pebble)?;
+    let found = wait_for(&cluster, "a", HOST, "order", &json!("failed"))?;
+    assert!(found["error"].as_str().unwrap().contains("exact set"), "{found}");
+
+    pebble.resolve("pubsub.h.example");
+    assert_eq!(cluster.run_json("a", &["certificate", "renew", HOST])?, json!({ "warnings": [] }));
+    wait_for(&cluster, "a", HOST, "names", &json!([HOST, "pubsub.h.example", "rooms.h.example"]))?;
+    Ok(())
+}
+
 /// The renewal is automatic, and the first start has no certificate.
 #[test]
 #[ignore = "needs PostgreSQL, Pebble"]
 fn short_certificate_is_renewed() -> Result {
     let (mut cluster, pebble, _) = prepare(&["a"], 15)?;
-    let challenges = free_address().unwrap();
-    pebble.port_80.redirect(challenges);
-    pebble.port_80.restore();
-    let settings = pebble.settings(&cluster, challenges);
-    cluster.launch("a", &settings)?;
+    launch_alone(&mut cluster, &pebble)?;
     let first = wait_for(&cluster, "a", HOST, "source", &json!("acme"))?;
     cluster.wait_until("it is renewed", |cluster| {
         Ok(entry(cluster, "a", HOST)?["expires"] != first["expires"]

@@ -82,8 +82,8 @@ fn any_member_serves_the_api_and_sends_only_once() -> Result {
             .map_or(0, Vec::len))
     };
     let archived = |name: &str| count("archive.export", json!({ "jid": format!("{name}@{DOMAIN}") }));
-    // The token, the accounts, the role, and three requests for each message.
-    assert_eq!(count("audit", json!({}))?, 1 + SENDERS + 1 + 1 + 3 * SENDERS);
+    // The token, the accounts, the role, and each member's first request for each message.
+    assert_eq!(count("audit", json!({}))?, 1 + SENDERS + 1 + 1 + 2 * SENDERS);
     for sender in 0..SENDERS {
         assert_eq!(archived(&format!("u{sender}"))?, 1);
     }

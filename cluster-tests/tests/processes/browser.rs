@@ -54,13 +54,26 @@ fn volunteer_sees_who_is_suspended_invited_or_loses_a_restriction() {
     in_console("club.mjs", |web| vec![format!("{web}/chat/"), DOMAIN.to_owned(), PASSWORD.to_owned()]);
 }
 
+#[test]
+#[ignore = "needs Chromium"]
+fn forms_that_are_tapped_twice_act_once() {
+    in_console("double-tap.mjs", |web| vec![web.to_owned(), DOMAIN.to_owned()]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn console_keeps_choices_and_shows_when_it_is_out_of_date() {
+    in_console("console-state.mjs", |_| vec![DOMAIN.to_owned()]);
+}
+
 /// Runs a story with the link of `stentor console`, and with the further arguments for the server's web address.
 fn in_console(story: &str, arguments: impl FnOnce(&str) -> Vec<String>) {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let chat = folder.join("node_modules/converse.js/dist");
     let settings = format!(
-        "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\nchat = '{}'\n[admin]\nlisten = ['{admin}']\n",
+        "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\naccount = true\nchat = '{}'\n[admin]\nlisten = ['{admin}']\n\
+         [[profile]]\ncertificate = '{{domain}}.crt'\nkey = '{{domain}}.key'\n",
         chat.display()
     );
     let server = StandaloneServer::with(&settings).expect("it runs");

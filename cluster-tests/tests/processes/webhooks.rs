@@ -15,8 +15,8 @@ const MEMBERS: [&str; 2] = ["a", "b"];
 /// The number of accounts. It is large enough that the queues of both members get events.
 const ACCOUNTS: usize = 16;
 
-/// Accepts one request, and passes the accounts of its events on.
-fn receive(socket: TcpStream, accounts: &Sender<String>) -> Option<()> {
+/// Accepts one request, and passes its events on.
+pub(crate) fn receive(socket: TcpStream, events: &Sender<Value>) -> Option<()> {
     let mut socket = BufReader::new(socket);
     let head = socket.by_ref().lines().map_while(|line| line.ok()).take_while(|line| !line.is_empty());
     let lengths: Vec<usize> =
@@ -24,13 +24,15 @@ fn receive(socket: TcpStream, accounts: &Sender<String>) -> Option<()> {
     let mut body = vec![0; *lengths.first()?];
     socket.read_exact(&mut body).ok()?;
     for event in serde_json::from_slice::<Value>(&body).ok()?.get("events")?.as_array()? {
-        accounts.send(event.pointer("/data/account")?.as_str()?.to_owned()).ok()?;
+        events.send(event.clone()).ok()?;
     }
     socket.get_mut().write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").ok()
 }
 
 /// Binds a receiver's socket. Also returns a function that gives the settings of a webhook to a path there.
-fn webhook_receiver(cluster: &TestCluster) -> Result<(TcpListener, impl Fn(&str) -> String + use<>)> {
+pub(crate) fn webhook_receiver(
+    cluster: &TestCluster,
+) -> Result<(TcpListener, impl Fn(&str) -> String + use<>)> {
     let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
     let address = listener.local_addr().map_err(|e| e.to_string())?;
     fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
@@ -69,7 +71,8 @@ fn backlog_is_sent_after_a_takeover() -> Result {
         }
     });
     cluster.wait_until("the backlog is sent", |cluster| Ok(backlog(cluster)? == Some(0)))?;
-    assert_eq!(arrivals.try_iter().collect::<BTreeSet<_>>(), accounts);
+    let account = |event: Value| Some(event.pointer("/data/account")?.as_str()?.to_owned());
+    assert_eq!(arrivals.try_iter().filter_map(account).collect::<BTreeSet<_>>(), accounts);
 
     cluster.launch("b", &format!("{}text = true\n", webhook("b")))?;
     assert!(!cluster.wait_for_exit("b")?.success());

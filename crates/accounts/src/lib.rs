@@ -75,6 +75,7 @@
 //!   notifies its rooms, its nodes and its host by reliable delivery. The host reserves the name
 //!   (`user/account/removed_names.rs`), and the crate `http` deletes the files.
 //! - **A disabled account** has a record (`user/account/disabled.rs`). It can neither log in nor bind a resource.
+//! - **A muted account** filters the text out of all that is sent in its name (`user/account/mute.rs`).
 //! - **Ad-hoc commands** for users (XEP-0050) are listed in `user/services/xep_0050_commands.rs`. An account with an
 //!   administrative role passes its commands to the crate `admin` (`user/services/xep_0133_administration.rs`).
 //! - **Groups:** a roster item keeps the user's own state apart from what groups add (`user/contacts/roster.rs`).

@@ -7,11 +7,12 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::limits::CONTACT_BYTES_MAX;
+use stentor_engine::FormatChange;
 use stentor_entity_core::registry::{self, RegistryRequest};
 use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
+use crate::audit_classes::AuditClass;
 use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
 use crate::operations::people::{user_trash, users};
 use crate::registry::VERSION;
@@ -56,6 +57,12 @@ impl AuditEvent {
         subjects.dedup();
         subjects
     }
+
+    /// The texts in which `stentor audit --about` searches.
+    pub(crate) fn searched_texts(&self) -> impl Iterator<Item = &str> {
+        let texts = [&self.account, &self.room, &self.domain, &self.detail, &self.created];
+        texts.into_iter().flatten().map(String::as_str)
+    }
 }
 
 /// How an operation ended.
@@ -67,7 +74,7 @@ pub enum AuditOutcome {
     Begun,
     /// The operation succeeded.
     Done,
-    /// The operation failed.
+    /// The operation failed, in whole or in part.
     Failed,
 }
 
@@ -79,6 +86,9 @@ pub(crate) struct AuditRecord {
     pub(crate) at: u64,
     #[serde(rename = "deed")]
     pub(crate) event: AuditEvent,
+    /// True if the failure is one that the operation's output reports. It may then have done a part of its work.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_partial: bool,
 }
 
 /// The details that an operation's output adds to its audit entry.
@@ -88,6 +98,8 @@ pub(crate) struct AuditedOutput {
     pub(crate) created: Option<String>,
     /// If set, it replaces the detail of the target.
     pub(crate) detail: Option<String>,
+    /// The [failure](Operation::failure) that the output reports.
+    pub(crate) failure: Option<ControlError>,
 }
 
 /// The entry of an operation in flight.
@@ -95,13 +107,19 @@ pub(crate) struct PendingAudit<'a> {
     context: &'a AdminContext,
     metadata: &'a OperationMetadata,
     entry: AuditRecord,
-    /// Its id, once it is stored.
-    id: Option<u64>,
+    class: AuditClass,
+    storage: AuditStorage,
 }
 
-/// The name by which a domain's entries are found.
-pub(crate) fn index(domain: &str) -> String {
-    if domain.len() > CONTACT_BYTES_MAX { crate::tokens::digest(domain) } else { domain.to_owned() }
+/// The place of an entry in the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AuditStorage {
+    /// It is not stored yet.
+    Pending,
+    /// It is stored with this id.
+    Stored(u64),
+    /// It repeats a routine call of the same day, and is only a line in the process's log.
+    Repeated,
 }
 
 /// Lists the first addresses for an entry, and counts the others.
@@ -152,8 +170,12 @@ impl<'a> PendingAudit<'a> {
             error: None,
             domain,
         };
-        let entry = AuditRecord { v: VERSION, at: AdminContext::now(), event };
-        let mut audit = Self { context, metadata, entry, id: None };
+        let entry = AuditRecord { v: VERSION, at: AdminContext::now(), event, is_partial: false };
+        let class = AuditClass::of(metadata, caller);
+        let is_repeated =
+            class != AuditClass::Action && context.audited_calls.contains(entry.at, &entry.event);
+        let storage = if is_repeated { AuditStorage::Repeated } else { AuditStorage::Pending };
+        let mut audit = Self { context, metadata, entry, class, storage };
         if metadata.effect == OperationEffect::Stops {
             // Afterwards the store may be closed.
             audit.entry.event.outcome = AuditOutcome::Done;
@@ -171,13 +193,21 @@ impl<'a> PendingAudit<'a> {
         let command = self.metadata.command();
         let AuditEvent { by, account, room, detail, outcome, created, error, domain, .. } =
             &mut self.entry.event;
-        match result {
-            Ok(AuditedOutput { created: name, detail: changes }) => {
-                if let Some(changes) = changes {
+        let failure = match result {
+            Ok(output) => {
+                if let Some(changes) = output.detail {
                     *detail = Some(truncate_text(changes));
                 }
-                let invitation = if command == "invite" { &name } else { &None };
-                let made = if command == "invite" { &None } else { &name };
+                *created = output.created;
+                self.entry.is_partial = output.failure.is_some();
+                output.failure
+            }
+            Err(why) => Some(why),
+        };
+        match failure {
+            None => {
+                let invitation = if command == "invite" { &*created } else { &None };
+                let made = if command == "invite" { &None } else { &*created };
                 tracing::info!(
                     command,
                     by,
@@ -190,16 +220,18 @@ impl<'a> PendingAudit<'a> {
                     "the operator ran a command"
                 );
                 *outcome = AuditOutcome::Done;
-                *created = name;
             }
-            Err(why) => {
+            Some(why) => {
                 tracing::info!(command, by, account, room, domain, detail, error = %why, "a command of the operator failed");
                 *outcome = AuditOutcome::Failed;
-                *error = Some(truncate_text(why.message));
+                *error = Some(truncate_text(why.to_string()));
             }
         }
         if self.metadata.effect != OperationEffect::Stops || *outcome == AuditOutcome::Failed {
             self.try_to_store().await;
+        }
+        if self.class != AuditClass::Action && self.entry.event.outcome == AuditOutcome::Done {
+            self.context.audited_calls.insert(self.entry.at, &self.entry.event);
         }
     }
 
@@ -214,12 +246,23 @@ impl<'a> PendingAudit<'a> {
     }
 
     async fn store(&mut self) -> OperationResult<()> {
-        let value = serde_json::to_string(&self.entry).map_err(ControlError::unexpected)?;
-        let request = match self.id {
-            Some(id) => RegistryRequest::Amend(id, value),
-            None => RegistryRequest::Append { domain: self.entry.event.domain.as_deref().map(index), value },
+        let value = || serde_json::to_string(&self.entry).map_err(ControlError::unexpected);
+        let request = match self.storage {
+            AuditStorage::Repeated => return Ok(()),
+            AuditStorage::Stored(id) => RegistryRequest::Amend(id, value()?),
+            AuditStorage::Pending => {
+                let has_classes = self.context.administration.level().allows(FormatChange::AuditClasses);
+                let class = if has_classes { self.class } else { AuditClass::Action };
+                RegistryRequest::Append {
+                    domain: class.index(self.entry.event.domain.as_deref()),
+                    value: value()?,
+                }
+            }
         };
-        self.id = registry::appended_id(&self.context.update_registry(request).await?).or(self.id);
+        if let Some(id) = registry::appended_id(&self.context.update_registry(request).await?) {
+            self.storage = AuditStorage::Stored(id);
+            self.context.on_audit_entry_appended(id);
+        }
         Ok(())
     }
 }

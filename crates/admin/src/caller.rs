@@ -156,13 +156,18 @@ impl Caller {
 
     /// Refuses an input that only an administrator may give to an operation of moderators.
     pub(crate) fn require_administrator(&self, what: &str) -> OperationResult<()> {
-        match self.role {
-            AdminRole::Administer => Ok(()),
-            role => Err(ControlError::forbidden(format!(
-                "{what} needs the role administer, but you have the role {role}; ask an administrator for \
-                 that role"
-            ))),
+        self.require_role_for(AdminRole::Administer, what)
+    }
+
+    /// Refuses an input that needs a higher role than its operation.
+    pub(crate) fn require_role_for(&self, needed: AdminRole, what: &str) -> OperationResult<()> {
+        if self.role >= needed {
+            return Ok(());
         }
+        Err(ControlError::forbidden(format!(
+            "{what} needs the role {needed}, but you have the role {}; ask an administrator for that role",
+            self.role
+        )))
     }
 
     /// A login provider's reason, as this caller may see it. It can name the operator's servers and keys.

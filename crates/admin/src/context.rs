@@ -66,6 +66,12 @@ pub struct AdminContext {
     pub revocations: Arc<crate::revocations::RevocationRecorder>,
     /// The accounts whose names must be indexed again.
     pub name_index: Arc<crate::NameIndexQueue>,
+    /// Wakes the task that indexes the audit log.
+    pub audit_index_wakeup: Arc<tokio::sync::Notify>,
+    /// The routine calls that have an entry in the audit log today.
+    pub audited_calls: Arc<crate::AuditedCalls>,
+    /// The accounts as this member has last counted them.
+    pub census: Arc<tokio::sync::Mutex<crate::AccountCensus>>,
     /// Held during a conversion that `cluster upgrade finish` can start too, so that this member runs it once.
     pub conversion_lock: Arc<tokio::sync::Mutex<()>>,
     /// The rate limits and permits of callers from the network.

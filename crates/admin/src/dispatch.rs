@@ -21,13 +21,10 @@ impl AdminContext {
     pub async fn dispatch(&self, caller: &Caller, name: &str, input: Value) -> OperationResult<Value> {
         let entry = OperationEntry::find(name)?;
         let metadata = &entry.metadata;
-        let refused = |error: &ControlError| audit::log_rejection(metadata, caller, error);
         caller.require_role(metadata)?;
         let call = (entry.parse)(input)?;
         let target = call.erased_target();
-        self.check_domain(caller, &target).inspect_err(refused)?;
-        self.check_level(metadata)?;
-        self.check_rank(metadata, caller, &target).await.inspect_err(refused)?;
+        self.authorize(metadata, caller, &target).await?;
         let context = self.clone();
         let caller = caller.clone();
         let running = tokio::spawn(async move { context.execute(metadata, &caller, call, target).await });
@@ -42,6 +39,19 @@ impl AdminContext {
         let input = serde_json::to_value(operation).map_err(ControlError::unexpected)?;
         serde_json::from_value(self.dispatch(caller, O::METADATA.name, input).await?)
             .map_err(ControlError::unexpected)
+    }
+
+    /// Checks the caller's domain and rank for an operation's target, and the format level.
+    pub(crate) async fn authorize(
+        &self,
+        metadata: &OperationMetadata,
+        caller: &Caller,
+        target: &OperationTarget,
+    ) -> OperationResult<()> {
+        let refused = |error: &ControlError| audit::log_rejection(metadata, caller, error);
+        self.check_domain(caller, target).inspect_err(refused)?;
+        self.check_level(metadata)?;
+        self.check_rank(metadata, caller, target).await.inspect_err(refused)
     }
 
     fn check_domain(&self, caller: &Caller, target: &OperationTarget) -> OperationResult<()> {

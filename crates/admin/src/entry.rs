@@ -5,13 +5,15 @@ use std::pin::Pin;
 use clap::ArgMatches;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Deserialize as _;
 use serde_json::Value;
+use serde_path_to_error::Segment;
 
 use crate::audit::AuditedOutput;
 use crate::cli::{CliError, CliErrorKind, CliSession};
 use crate::{
-    AdminContext, Caller, ControlError, OPERATIONS, Operation, OperationMetadata, OperationResult,
-    OperationTarget,
+    AdminContext, Caller, ControlError, OPERATIONS, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// An operation in the table.
@@ -23,6 +25,7 @@ pub struct OperationEntry {
     pub(crate) arguments: fn(clap::Command) -> clap::Command,
     pub(crate) command: fn(&ArgMatches, &mut CliSession) -> Result<(), CliError>,
     format_output: fn(&Value, &Value) -> Option<Vec<String>>,
+    failure: fn(&Value, &Value) -> Option<ControlError>,
     input: fn(&mut SchemaGenerator) -> Schema,
     output: fn(&mut SchemaGenerator) -> Schema,
     /// A reference to the schema of its output, which the generator keeps under a name.
@@ -42,6 +45,9 @@ impl OperationEntry {
             format_output: |input, output| {
                 let output = serde_json::from_value(output.clone()).ok()?;
                 Some(serde_json::from_value::<O>(input.clone()).ok()?.format_output(&output))
+            },
+            failure: |input, output| {
+                O::deserialize(input).ok()?.failure(&O::Output::deserialize(output).ok()?)
             },
             input: O::json_schema,
             output: O::Output::json_schema,
@@ -91,15 +97,25 @@ impl OperationEntry {
     pub fn format_output(&self, input: &Value, output: &Value) -> Vec<String> {
         (self.format_output)(input, output).unwrap_or_default()
     }
+
+    /// The [failure](Operation::failure) that the output for this input reports.
+    pub fn failure(&self, input: &Value, output: &Value) -> Option<ControlError> {
+        (self.failure)(input, output)
+    }
 }
 
 fn settings() -> SchemaSettings {
     SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true)
 }
 
-/// The error begins with the name of the field, if it is about one.
+/// Converts the error of reading an input, and keeps the path of its field apart.
 fn input_error(error: serde_path_to_error::Error<serde_json::Error>) -> ControlError {
-    ControlError::bad_request(error)
+    let refusal = ControlError::bad_request(error.inner());
+    let path = error.path();
+    if path.iter().all(|segment| matches!(segment, Segment::Unknown)) {
+        return refusal;
+    }
+    refusal.with_field(path.to_string())
 }
 
 fn usage_error(error: clap::Error) -> CliError {
@@ -131,9 +147,15 @@ impl<O: Operation> ErasedOperation for O {
     fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a> {
         Box::pin(async move {
             self.validate()?;
+            // `run` consumes the input, which `failure` needs afterwards.
+            let is_audited = O::METADATA.effect != OperationEffect::Reads;
+            let input = if is_audited { serde_json::to_value(&*self).ok() } else { None };
             let output = self.run(context, caller).await?;
-            let audited =
-                AuditedOutput { created: O::created_name(&output), detail: O::audit_detail(&output) };
+            let audited = AuditedOutput {
+                created: O::created_name(&output),
+                detail: O::audit_detail(&output),
+                failure: input.and_then(|input| O::deserialize(input).ok()?.failure(&output)),
+            };
             Ok((serde_json::to_value(&output).map_err(ControlError::unexpected)?, audited))
         })
     }

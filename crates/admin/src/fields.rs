@@ -36,7 +36,7 @@ pub enum FieldKind {
     Address,
     /// A password, which is not shown.
     Secret,
-    /// The text of a file.
+    /// The content of a file.
     File,
     /// Yes or no.
     Flag,

@@ -12,7 +12,7 @@ const EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["check_account", "get_last"], "user.show"),
     (&["ban_account"], "user.disable"),
     (&["unban_account"], "user.enable"),
-    (&["connected_users", "connected_users_info", "user_resources"], "session.list"),
+    (&["connected_users", "connected_users_info", "user_resources", "get_presence"], "session.list"),
     (&["kick_user", "kick_session"], "session.kick"),
     (&["get_roster"], "contact.list"),
     (&["add_rosteritem"], "contact.add"),

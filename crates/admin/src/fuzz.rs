@@ -23,11 +23,11 @@ pub fn body(bytes: &[u8]) {
 
 /// The rows of a table are within the limit, and each has a line of the file to itself.
 pub fn table(bytes: &[u8]) {
-    let text = String::from_utf8_lossy(bytes);
-    let lines = 1 + text.matches(['\r', '\n']).count() as u64;
+    let is_workbook = bytes.starts_with(b"PK");
+    let lines = 1 + bytes.iter().filter(|byte| b"\r\n".contains(byte)).count() as u64;
     for kind in [SheetKind::Accounts, SheetKind::People] {
-        let Ok(AccountSheet { rows, .. }) = AccountSheet::parse(&text, kind) else { continue };
+        let Ok(AccountSheet { rows, .. }) = AccountSheet::parse(bytes, kind, "example.org") else { continue };
         assert!(rows.len() <= TABLE_ROWS_MAX && rows.is_sorted_by(|one, next| one.line < next.line));
-        assert!(rows.iter().all(|row| (2..=lines).contains(&row.line)));
+        assert!(is_workbook || rows.iter().all(|row| (2..=lines).contains(&row.line)));
     }
 }

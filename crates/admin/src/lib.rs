@@ -17,9 +17,11 @@
 //! | `operations/` | the table of operations, with a folder for each heading of the help (`docs/decisions/0029-operations.md`) |
 //! | `operations/server/` | the server and the cluster |
 //! | `operations/people/` | accounts, groups, invitations, contacts, devices and sessions |
-//! | `operations/people/bulk/` | the checks, steps and report of `user bulk` |
+//! | `operations/people/ban/` | the ban of addresses, and the removal of what they have sent |
+//! | `operations/people/bulk/` | the input and the report of `user bulk` |
 //! | `operations/people/erasure/` | the erasure of a person from rooms, other accounts, nodes and files |
 //! | `operations/people/sheet/` | a spreadsheet as the list of a domain's people |
+//! | `operations/people/table_plan/` | the plan by which a table changes people, for `user bulk` and `sheet import` |
 //! | `operations/messages/` | rooms, archives, chats and files |
 //! | `operations/moderation/` | reports, traces and the audit log |
 //! | `operations/domains/` | domains, certificates and other servers |
@@ -27,7 +29,7 @@
 //! | `operations/programs/` | what backends and scripts use |
 //! | `operations/data/` | backups, import and export |
 //! | `operations/shared/` | what several operations share, which imports none of them |
-//! | `operations/shared/member_plan/` | the steps and warnings of each change of the members of groups |
+//! | `operations/shared/account_sheet/` | the header and the rows of a table of accounts or people |
 //! | `inputs/` | the types of the operations' fields |
 //! | `cli/` | the commands, which are derived from the table |
 //! | `socket/` | the control socket, through which the commands reach the server |
@@ -45,15 +47,19 @@ mod ad_hoc;
 mod administrators;
 mod api;
 mod audit;
+mod audit_classes;
+mod audit_index;
 pub mod backups;
 mod caller;
 mod calls;
+mod census;
 pub mod cli;
 mod context;
 mod dispatch;
 mod entry;
 mod fields;
 pub mod foreign;
+mod form_receipts;
 pub mod fuzz;
 pub mod inputs;
 mod json;
@@ -87,10 +93,13 @@ pub mod upgrade;
 
 pub use api::next_cursor;
 pub use audit::{AuditEvent, AuditOutcome};
+pub use audit_classes::AuditedCalls;
 pub use caller::{AdminRole, Caller, CallerIdentity};
+pub use census::AccountCensus;
 pub use context::{AdminContext, ProcessControl, ServerPhase};
 pub use entry::OperationEntry;
 pub use fields::{FieldKind, InputField};
+pub use form_receipts::RegistryFormReceipts;
 pub use listing::{CursorPage, PageCursor};
 pub use name_index::NameIndexQueue;
 pub use operation::{
@@ -101,7 +110,7 @@ pub use page_login::OwnerLoginOutcome;
 pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entity_core::account_model::status::SelfRemovalError;
 pub use stentor_entity_core::names;
-pub use stentor_jobs::{ControlError, ControlErrorKind};
+pub use stentor_jobs::{ControlError, ControlErrorKind, people_plan};
 use stentor_jobs::{
     certificates, domains, groups, item_pages, log_pages, members, providers, registry, requests, walk,
 };

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 pub use stentor_jobs::limits::{
-    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_DELAY, DOMAINS_PER_CHANGE_MAX, LOADED_USERS_PAGE_SIZE,
+    CONCURRENT_ACCOUNT_CHANGES_MAX, CONCURRENT_SESSION_REQUESTS_MAX, CONTROL_PAGE_ENTRIES_MAX,
+    DOMAIN_RETRY_DELAY, DOMAINS_PER_CHANGE_MAX, LOADED_USERS_PAGE_SIZE, RESTRICTION_UPDATE_TIMEOUT,
     WALK_ATTEMPTS_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY,
 };
 
@@ -27,9 +28,6 @@ pub const INPUT_DEPTH_MAX: usize = 2;
 /// Rows of a table of accounts.
 pub const TABLE_ROWS_MAX: usize = 250_000;
 
-/// Bytes of one row of a table of accounts. This also limits the columns, of which a spreadsheet has up to 16,384.
-pub const TABLE_ROW_BYTES_MAX: usize = 64 << 10;
-
 /// The longest line of a request on the control socket: an input, and what is around it.
 pub const CONTROL_REQUEST_BYTES_MAX: usize = LARGE_INPUT_BYTES_MAX + 1_024;
 
@@ -38,6 +36,12 @@ pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The longest reply is a page of sessions.
 pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
+
+/// Accounts whose presence one call returns: a long list of friends, or a guild.
+pub const PRESENCE_ACCOUNTS_MAX: usize = 1_000;
+
+/// The JSON after which a page of sessions with their presence ends, so that it fits a reply.
+pub const PRESENCE_PAGE_BYTES_MAX: usize = CONTROL_REPLY_BYTES_MAX / 4 * 3;
 
 /// Ids that are tried for a new group that has only a name. Each costs two reads of the store.
 pub const GROUP_IDS_TRIED_MAX: usize = 100;
@@ -52,11 +56,20 @@ pub const INVITATION_NOTE_CHARS_MAX: usize = 200;
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
 
-/// Bytes of an account's data in one export. The server holds it in memory about three times.
+/// Bytes of an account's data in one response of `user.export`. The server holds it in memory about three times.
 pub const EXPORT_BYTES_MAX: usize = 64 << 20;
 
 /// Exports of account data that one member prepares at a time.
 pub const CONCURRENT_EXPORTS_MAX: usize = 2;
+
+/// Archives of exports that one member sends at a time. Each holds a thread and a temporary file.
+pub const CONCURRENT_DOWNLOADS_MAX: usize = 32;
+
+/// Bytes of an archive that are passed to its response at a time.
+pub const DOWNLOAD_CHUNK_BYTES: usize = 64 << 10;
+
+/// Bytes of an uploaded file's name in an export. With its id, it stays below the limits of file systems.
+pub const EXPORTED_NAME_BYTES_MAX: usize = 100;
 
 /// The time limit for the next request, and for writing a reply.
 pub const CONTROL_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -114,6 +127,16 @@ pub const SUBSCRIPTION_POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// Profiles that are read at a time for the nicknames of a room's members.
 pub const CONCURRENT_PROFILE_READS_MAX: usize = 32;
 
+/// The days that a mute can last. The journal of revocations keeps it for no longer.
+pub const MUTE_DAYS_MAX: u64 = 365;
+const _: () = assert!(MUTE_DAYS_MAX * 86_400 < REVOCATION_EXPIRY.as_secs());
+
+/// The size of a mute's reason, which each error repeats.
+pub const MUTE_REASON_BYTES_MAX: usize = 500;
+
+/// The entries of ended mutes that a change of a mute removes from their index. It adds at most one.
+pub const ENDED_MUTES_REMOVED_MAX: usize = 16;
+
 /// The size of an announcement.
 pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
 
@@ -141,14 +164,32 @@ pub const FULL_QUEUE_ALERT_TTL: Duration = Duration::from_secs(3_600);
 /// Full queues that one member remembers. The alert names only a few.
 pub const FULL_QUEUES_MAX: usize = 1_000;
 
-/// Messages of a spammer whose retraction one room announces.
+/// Messages whose retraction one room announces for one ban.
 pub const RETRACTIONS_MAX: u64 = 100;
+
+/// Banned addresses that are looked up one by one in each account and room. With more, reading whom it knows is cheaper.
+pub const SENDER_PROBES_MAX: usize = 4;
+
+/// Clean-ups that wait. Beyond that, a ban or an erasure searches by itself, which slows its caller down.
+pub const CLEANUPS_MAX: usize = 250;
+
+/// Bytes of the addresses in one ban. One record has them all, and a selection of usual addresses fits.
+pub const CLEANUP_BYTES_MAX: usize = 1 << 20;
+
+/// The time after which the job finds a clean-up whose announcement it has missed. A search without a result is one query.
+pub const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The time after which a member notices that it has taken the job of the clean-ups over.
+pub const CLEANUP_STANDBY_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The pause before a clean-up that has failed searches again.
+pub const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// Entries at the end of a room's log that are searched for messages outside the archive. A room without an archive
 /// keeps 1,000 messages and its history.
 pub const UNARCHIVED_ENTRIES_MAX: usize = 2_000;
 
-/// Rooms of an erased person that are looked up one by one in each account's log. With more, reading the log is cheaper.
+/// Rooms of a banned or erased person that are looked up one by one in each account's log. With more, reading the log is cheaper.
 pub const ROOM_LOOKUPS_MAX: usize = 32;
 
 /// Items of a node in a page, unless the caller asks for another number.
@@ -163,12 +204,6 @@ pub const CONCURRENT_MEASUREMENTS_MAX: usize = 20;
 /// Accounts of a table that are created at a time. Logins wait behind the hashing of their passwords.
 pub const CONCURRENT_CREATIONS_MAX: usize = 4;
 
-/// Accounts of a table that get their names at a time. Their writes share commits.
-pub const CONCURRENT_NAME_CHANGES_MAX: usize = 32;
-
-/// Accounts that one operation changes or reads at a time. Their writes share commits.
-pub const CONCURRENT_ACCOUNT_CHANGES_MAX: usize = 32;
-
 /// Bytes of the reason for which several accounts are disabled. Each of them stores it.
 pub const BATCH_REASON_BYTES_MAX: usize = 2_000;
 
@@ -180,17 +215,7 @@ const _: () = assert!(SELECTED_ACCOUNTS_MAX < INPUT_VALUES_MAX);
 /// How long an operation waits until an account has learnt of its new groups. After that, it responds anyway.
 pub const GROUP_UPDATE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long an operation waits until an account has learnt of a restricted group. After that, it fails. The change
-/// may be queued behind those of thousands of other accounts.
-pub const RESTRICTION_UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The polling interval during [`GROUP_UPDATE_TIMEOUT`] and [`RESTRICTION_UPDATE_TIMEOUT`].
-pub const GROUP_UPDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The people that a spreadsheet can disable without a warning about their number, as an LDAP sync can.
-pub const SHEET_MISSING_QUIET_MAX: usize = 10;
-
-/// The share of the enabled people that a spreadsheet can disable without that warning, however many they are.
+/// The share of the enabled people that a spreadsheet can disable without a warning.
 pub const SHEET_MISSING_QUIET_PERCENT_MAX: usize = 20;
 
 /// For how long the same chain of moves between groups counts as a retry.
@@ -206,7 +231,7 @@ pub const GROUP_NAME_PARTS_MAX: usize = 8;
 /// memory, and a preview of ordinary names fits into one reply.
 pub const SHEET_PEOPLE_MAX: usize = 20_000;
 
-/// Invitations, names or accounts that the import of a list of people changes at a time. Their writes share commits.
+/// Invitations, names or accounts that the import of a table changes at a time. Their writes share commits.
 pub const CONCURRENT_SHEET_CHANGES_MAX: usize = 32;
 
 /// Bad rows of a table of accounts that are reported individually.
@@ -240,6 +265,28 @@ pub const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 /// How long a login to the page of an account lasts. People also use it on computers that they share.
 pub const OWNER_LOGIN_TTL: Duration = Duration::from_secs(3_600);
 
+/// How long the server knows that a form was carried out. After that, no login of its page is valid any more.
+pub const FORM_RECEIPT_TTL: Duration = LOGIN_TTL;
+
+/// How long the response to a form is repeated. It outlasts a lost connection, but may show a secret.
+pub const FORM_RESPONSE_TTL: Duration = Duration::from_secs(600);
+
+/// Compressed bytes of a response that is kept to repeat it. A page with the largest logo and picture fits.
+pub const FORM_RESPONSE_BYTES_MAX: usize = 256 << 10;
+
+/// How long a repeated form waits for the first one. Proxies give up after a minute.
+pub const FORM_WAIT_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// How often a repeated form reads whether the first one has ended.
+pub const FORM_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Forms per second from one network address. Each costs two commits, also without a login. A class behind one
+/// address stays within the burst.
+pub const FORMS_PER_SECOND_MAX: u64 = 50;
+
+/// Expired records of forms that are deleted with each new form, which adds at most two.
+pub const EXPIRED_FORMS_BATCH_SIZE: usize = 64;
+
 /// Requests per second of one account to its account page.
 pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
 
@@ -259,7 +306,7 @@ pub const TRANSFER_ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub const EXPIRED_LOGINS_BATCH_SIZE: usize = 16;
 
 /// The time between two samples for the overview's charts.
-pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+pub const SAMPLE_INTERVAL: Duration = stentor_runtime::limits::TICK_INTERVAL;
 
 /// Samples that a member keeps: five minutes. Longer histories are a job for Prometheus.
 pub const SAMPLES_MAX: usize = 150;
@@ -309,7 +356,7 @@ pub const REVOCATIONS_WAITING_MAX: usize = 200_000;
 /// The journal of revocations is compacted when it has doubled, but not before it has got this many entries.
 pub const REVOCATIONS_APPENDED_MIN: usize = 1_000;
 
-/// How long the journal keeps a removed device, a ban from a room and a deleted file. Few restore an older backup.
+/// How long the journal keeps a removed device, a ban from a room, a mute and a deleted file. Few restore an older backup.
 pub const REVOCATION_EXPIRY: Duration = Duration::from_hours(366 * 24);
 
 /// How often a member copies the other members' revocations. It also does that when it stops.
@@ -321,8 +368,24 @@ pub const REVOCATION_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The pause after a failure of the replay that the ports wait for.
 pub const REPLAY_RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// The accounts, rooms or nodes whose pages an export reads at once. Each page is in memory meanwhile.
+pub const EXPORT_BATCH_SIZE: usize = 16;
+
+/// The JSON of the pages in one reply of an export, unless it has only one. Escaping can double it.
+pub const EXPORT_BATCH_BYTES_MAX: usize = CONTROL_REPLY_BYTES_MAX / 3;
+
+/// The longest period in which `user count` counts the active accounts. The census forgets earlier logins.
+pub const ACTIVITY_DAYS_MAX: u64 = 30;
+
 /// How long a response waits for an optional write to the audit log, or to the journal of revocations.
 pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The audit entries that are indexed in one write. A search for a person scans up to twice as many of the newest.
+pub const AUDIT_INDEX_BATCH_SIZE: u64 = 100;
+
+/// The different routine calls of one day whose repetitions a member recognises, in about 10 MB. Each further call gets
+/// an entry in the audit log.
+pub const AUDITED_CALLS_MAX: usize = 900_000;
 
 /// The addresses that one list in an audit entry names, so that the entry stays short. The others are counted.
 pub const AUDIT_ADDRESSES_MAX: usize = 20;
@@ -339,7 +402,7 @@ pub const TOKEN_NAME_CHARS_MAX: usize = 100;
 /// The longest time after which a token can expire.
 pub const TOKEN_DAYS_MAX: u16 = 3_650;
 
-/// Connections of the port for administration. Further ones are closed at once.
+/// Connections of the port for administration. A further one evicts one that has no request in progress.
 pub const HTTP_CONNECTIONS_MAX: usize = 256;
 
 /// Connections to the port for administration from one address, unless it is a loopback address.

@@ -20,6 +20,14 @@ pub struct PageCursor {
 /// A page of a list that has positions.
 pub type CursorPage<T> = ResultPage<T, PageCursor>;
 
+/// Checks the cursor of a list in the registry, whose positions consist of a time and a digest.
+pub(crate) fn check_registry_position(after: &str) -> OperationResult<()> {
+    if after.len() < 64 && after.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b' ') {
+        return Ok(());
+    }
+    Err(ControlError::refused("`after` must be the `next` value of an earlier page"))
+}
+
 /// A list that each host has.
 pub(crate) trait PerHostList: Sync {
     type Entry: Send;

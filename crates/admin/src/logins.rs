@@ -259,14 +259,6 @@ impl AdminContext {
         Ok(is_admitted.then_some(AccountJid(jid)))
     }
 
-    /// True if this login to the account page has not ended. The call does not count against the rate limit.
-    ///
-    /// # Errors
-    /// The store has not responded.
-    pub async fn is_owner_login_valid(&self, secret: &str) -> OperationResult<bool> {
-        Ok(self.find_owner_login(secret).await?.is_some())
-    }
-
     /// Ends a login to the page of an account, on all members.
     ///
     /// # Errors

@@ -2,6 +2,8 @@
 
 use stentor_xmpp::{StanzaCondition, StanzaError};
 
+use crate::ControlError;
+
 /// The advice for the conditions of XEP-0060 that an operation can meet.
 const ADVICE: &[(&str, &str)] = &[
     ("closed-node", "the node is private; name the account in `node set` first"),
@@ -23,8 +25,13 @@ const ADVICE: &[(&str, &str)] = &[
     ("unsupported", "the options of the node do not allow this; `node show` lists them"),
 ];
 
+/// The error for a request that a node has refused.
+pub(crate) fn to_node_error(error: &StanzaError) -> ControlError {
+    ControlError::from_stanza_error(error, explain(error))
+}
+
 /// Says why a node has refused a request, and what to do.
-pub(crate) fn explain(error: &StanzaError) -> String {
+fn explain(error: &StanzaError) -> String {
     if let Some(text) = &error.text {
         return text.to_string();
     }

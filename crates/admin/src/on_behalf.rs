@@ -4,9 +4,9 @@ use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
-use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult, node_errors};
+use crate::{AdminContext, ControlError, OperationResult, node_errors};
 
 impl AdminContext {
     /// Sends a request, and returns its result or its error.
@@ -35,21 +35,15 @@ impl AdminContext {
         let request = Stanza::iq(kind, "operator").with_to(to.unwrap_or(account).to_jid()).with(payload);
         let result = self.send_iq_as(account, &request).await?;
         let Some(error) = result.error() else { return Ok(result.payload()) };
-        let kind = match error.condition {
-            StanzaCondition::ItemNotFound => ControlErrorKind::NotFound,
-            StanzaCondition::Conflict => ControlErrorKind::Conflict,
-            StanzaCondition::InternalServerError => ControlErrorKind::Fault,
-            _ => ControlErrorKind::Refused,
-        };
         let to = to.unwrap_or(account);
         // XEP-0191 3.3: this error comes from the account itself.
         if error.application.as_deref().is_some_and(|element| element.contains(ns::BLOCKING_ERRORS)) {
             return Err(ControlError::refused(format!("{account} has blocked {to}")));
         }
         if self.hosts().is_pubsub_service(to.as_str()) {
-            return Err(ControlError::new(kind, node_errors::explain(&error)));
+            return Err(node_errors::to_node_error(&error));
         }
         let named = || format!("{to} refused the request: {}", error.condition.name());
-        Err(ControlError::new(kind, error.text.clone().unwrap_or_else(named)))
+        Err(ControlError::from_stanza_error(&error, error.text.clone().unwrap_or_else(named)))
     }
 }

@@ -57,6 +57,13 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
     /// The output as text for people.
     fn format_output(&self, output: &Self::Output) -> Vec<String>;
 
+    /// The failure that an output reports, such as a server that was not reached. The output has the details, so the API
+    /// returns it all the same. A command prints it and then fails, the console shows it below the failure, and the audit
+    /// log records the failure.
+    fn failure(&self, _output: &Self::Output) -> Option<ControlError> {
+        None
+    }
+
     /// Runs the command in the process of the command line. Commands that read a password or a file, or request
     /// several pages, override this.
     ///
@@ -101,6 +108,8 @@ pub struct OperationMetadata {
     pub is_local: bool,
     /// True if its target is always the whole server. Menus hide it from a caller who is limited to a domain.
     pub is_global: bool,
+    /// True if backends call it for each message or item. It then cannot displace other entries of the audit log.
+    pub is_traffic: bool,
     /// The command that calls it, if it has no command of its own.
     pub part_of: Option<&'static str>,
 }
@@ -117,6 +126,7 @@ impl OperationMetadata {
             input_bytes_max: INPUT_BYTES_MAX,
             is_local: false,
             is_global: false,
+            is_traffic: false,
             part_of: None,
         }
     }
@@ -144,6 +154,11 @@ impl OperationMetadata {
     /// Its target is always [`OperationTarget::server`].
     pub const fn global(self) -> Self {
         Self { is_global: true, ..self }
+    }
+
+    /// Backends call it for each message or item.
+    pub const fn traffic(self) -> Self {
+        Self { is_traffic: true, ..self }
     }
 
     /// It has no command of its own. This command calls it, such as `backup`.

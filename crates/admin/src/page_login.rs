@@ -33,6 +33,11 @@ pub enum OwnerLoginOutcome {
     Admitted(String),
     /// The password is right, but the account is disabled. An app learns that too (RFC 6120 6.5.2).
     Disabled,
+    /// The password is right, but the account is deleted.
+    Deleted {
+        /// The time until which it can be restored, in milliseconds since 1970 UTC.
+        erase_at: u64,
+    },
     /// The password is wrong, or the login is refused without a reason.
     Refused,
 }
@@ -77,8 +82,11 @@ impl AdminContext {
         if self.admit_page_login(LoginPageKind::Account, jid, address).await? {
             return self.store_owner_login(jid, proof, address).await.map(OwnerLoginOutcome::Admitted);
         }
-        let is_disabled = self.disabled_record(jid).await?.is_some();
-        Ok(if is_disabled { OwnerLoginOutcome::Disabled } else { OwnerLoginOutcome::Refused })
+        Ok(match self.disabled_record(jid).await?.map(|record| record.deletion) {
+            Some(Some(deletion)) => OwnerLoginOutcome::Deleted { erase_at: deletion.erase_at },
+            Some(None) => OwnerLoginOutcome::Disabled,
+            None => OwnerLoginOutcome::Refused,
+        })
     }
 
     /// Returns the secret of a new login for an owner who has just set this password on the account page. `None` if it

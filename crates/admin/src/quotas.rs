@@ -12,7 +12,9 @@ use std::time::Instant;
 use actix_web::web::Payload;
 use futures_util::StreamExt as _;
 
-use crate::limits::{CONCURRENT_CALLS_MAX, CONCURRENT_LARGE_CALLS_MAX, SMALL_BODY_BYTES_MAX};
+use crate::limits::{
+    CONCURRENT_CALLS_MAX, CONCURRENT_DOWNLOADS_MAX, CONCURRENT_LARGE_CALLS_MAX, SMALL_BODY_BYTES_MAX,
+};
 use crate::rate_limits::ApiRateLimits;
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
@@ -21,6 +23,7 @@ pub struct CallerQuotas {
     pub(crate) rate_limits: ApiRateLimits,
     calls: Arc<CallPermitPool>,
     large_calls: Arc<CallPermitPool>,
+    downloads: Arc<CallPermitPool>,
     /// Serialises the checks of second factors, so that each wrong code is counted.
     pub(crate) totp_lock: tokio::sync::Mutex<()>,
     /// Serialises the operations that take an administrator away, so that two of them cannot take the last two.
@@ -36,9 +39,16 @@ impl CallerQuotas {
             rate_limits: ApiRateLimits::new(requests_per_second),
             calls,
             large_calls,
+            downloads: CallPermitPool::new(CONCURRENT_DOWNLOADS_MAX),
             totp_lock: tokio::sync::Mutex::default(),
             administrators_lock: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Returns the permit for a download that lasts as long as the browser reads it.
+    pub(crate) fn admit_download(&self, caller: &Caller) -> OperationResult<CallPermit> {
+        let busy = || ControlError::too_many_requests("too many downloads are in progress; try again later");
+        self.downloads.try_acquire(caller).ok_or_else(busy)
     }
 
     /// Changes the rate of each token and each tenant.
@@ -56,7 +66,7 @@ struct CallPermitPool {
 
 /// A permit from a pool. Dropping it releases it.
 #[derive(Debug)]
-struct CallPermit {
+pub(crate) struct CallPermit {
     pool: Arc<CallPermitPool>,
     holder: String,
 }

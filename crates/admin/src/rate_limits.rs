@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use stentor_xmpp::BareJid;
 
 use crate::limits::{
-    API_BURST_WINDOW, API_RATES_MAX, LOGIN_CHECKS_PER_SECOND_MAX, OWNER_REQUESTS_PER_SECOND_MAX,
-    WRONG_TOKENS_PER_SECOND_MAX,
+    API_BURST_WINDOW, API_RATES_MAX, FORMS_PER_SECOND_MAX, LOGIN_CHECKS_PER_SECOND_MAX,
+    OWNER_REQUESTS_PER_SECOND_MAX, WRONG_TOKENS_PER_SECOND_MAX,
 };
 use crate::tokens::digest;
 use crate::{ControlError, OperationResult};
@@ -27,6 +27,7 @@ pub(crate) struct ApiRateLimits {
     /// Keyed by [`Caller::quota_key`](crate::Caller::quota_key).
     login_checks: Mutex<KeyedRateLimiter<String>>,
     owners: Mutex<KeyedRateLimiter<BareJid>>,
+    forms: Mutex<KeyedRateLimiter<IpAddr>>,
 }
 
 /// A rate limiter per sender. Each request costs a fixed time, and `paid_at` is when a sender's debt is paid off.
@@ -78,6 +79,7 @@ impl ApiRateLimits {
             tenants: KeyedRateLimiter::new(per_second),
             login_checks: KeyedRateLimiter::new(LOGIN_CHECKS_PER_SECOND_MAX),
             owners: KeyedRateLimiter::new(OWNER_REQUESTS_PER_SECOND_MAX),
+            forms: KeyedRateLimiter::new(FORMS_PER_SECOND_MAX),
         }
     }
 
@@ -104,6 +106,11 @@ impl ApiRateLimits {
             .lock()
             .try_charge(account.clone(), now)
             .ok_or_else(|| ControlError::too_many_requests(message))
+    }
+
+    /// Counts a form from a browser. False if its address has sent too many.
+    pub(crate) fn admit_form(&self, address: IpAddr, now: Instant) -> bool {
+        self.forms.lock().try_charge(address, now).is_some()
     }
 
     /// Counts a password that a caller tries for another person.

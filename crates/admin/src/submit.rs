@@ -3,7 +3,6 @@
 //! The entity stores a receipt with the stanza. Each submission also looks at the few receipts that follow its own in
 //! name order, and has the expired ones deleted. The names are digests, so every receipt is eventually visited.
 
-use crate::node_errors;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 
@@ -17,9 +16,10 @@ use stentor_entity_core::submission::{
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, RECEIPT_SWEEP_BATCH_SIZE, RECEIPT_TTL};
+use crate::node_errors::to_node_error;
 use crate::requests::check_reply;
 use crate::tokens::digest;
-use crate::{AdminContext, ControlError, ControlErrorKind, OperationEntry, OperationResult};
+use crate::{AdminContext, ControlError, OperationEntry, OperationResult};
 
 /// The field of an input that holds its idempotency key.
 const IDEMPOTENCY_FIELD: &str = "idempotency_key";
@@ -160,7 +160,7 @@ impl IdempotentRequest {
             return Err(ControlError::failed());
         };
         match result.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root())) {
-            Some(error) if matches!(self.entity, EntityKey::Node(_)) => Err(to_node_error(error)),
+            Some(error) if matches!(self.entity, EntityKey::Node(_)) => Err(to_node_error(&error)),
             Some(error) => Err(to_control_error(error)),
             None => Ok(SubmissionResult { id: result.id().unwrap_or_default().to_owned(), is_repeat: false }),
         }
@@ -176,7 +176,7 @@ impl Drop for IdempotentRequest {
 }
 
 fn in_flight_error() -> ControlError {
-    ControlError::conflict("a request with this idempotency key is in progress; try again")
+    ControlError::unavailable("a request with this idempotency key is in progress; try again")
 }
 
 /// Returns the names of the receipts that have expired.
@@ -187,21 +187,17 @@ fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
     over.map(|record| record.key.to_string()).collect()
 }
 
-/// [`to_control_error`] for the refusal of a node.
-pub(crate) fn to_node_error(error: StanzaError) -> ControlError {
-    let text = node_errors::explain(&error);
-    to_control_error(error.with_text(text))
-}
-
+/// The error for a stanza or a setting that an account or a room has refused.
 pub(crate) fn to_control_error(error: StanzaError) -> ControlError {
-    let (kind, text) = match error.condition {
-        StanzaCondition::ItemNotFound => (ControlErrorKind::NotFound, "there is no such node"),
-        StanzaCondition::Conflict => (ControlErrorKind::Conflict, "it already exists"),
-        StanzaCondition::ResourceConstraint => (ControlErrorKind::Unavailable, "a limit was reached"),
-        StanzaCondition::Forbidden => (ControlErrorKind::Refused, "the account is not allowed to do this"),
-        _ => (ControlErrorKind::Refused, "it was refused"),
+    let cause = match error.condition {
+        StanzaCondition::ItemNotFound => "it does not exist",
+        StanzaCondition::Conflict => "it already exists",
+        StanzaCondition::ResourceConstraint => "a limit was reached",
+        StanzaCondition::Forbidden => "the account is not allowed to do this",
+        _ => "it was refused",
     };
-    ControlError::new(kind, error.text.unwrap_or_else(|| format!("{text} ({})", error.condition.name())))
+    let text = error.text.clone().unwrap_or_else(|| format!("{cause} ({})", error.condition.name()));
+    ControlError::from_stanza_error(&error, text)
 }
 
 #[cfg(test)]

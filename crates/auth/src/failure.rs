@@ -50,6 +50,12 @@ impl SaslFailure {
         Self::TemporaryAuthFailure,
     ];
 
+    /// True if the server reports this only for a password, token or certificate that it has verified. Such an attempt
+    /// guesses nothing.
+    pub fn follows_verification(self) -> bool {
+        matches!(self, Self::AccountDisabled | Self::CredentialsExpired)
+    }
+
     /// The name of the condition's XML element.
     pub fn name(self) -> &'static str {
         match self {

@@ -11,13 +11,14 @@ pub const HELD_EVENTS_MAX: usize = 65_536;
 /// arbiter. Beyond the limit, the arbiter accepts no more events.
 pub const STALLED_EFFECTS_MAX: usize = 65_536;
 
-/// Stanzas in one batch of a broadcast, for each thread of the cluster. A thread delivers them in about two
-/// milliseconds.
+/// Stanzas of broadcasts that are routed in one batch, for each thread of the cluster. That takes about as long as one
+/// batch of deliveries, which is much smaller.
 pub const BROADCAST_BATCH_SIZE: usize = 256;
-/// Stanzas in one batch of a broadcast, for all threads together. The sender's thread routes them in about two
-/// milliseconds.
+/// Stanzas of broadcasts that are routed in one batch, for all threads together. That takes about two milliseconds.
 pub const BROADCAST_BATCH_SIZE_MAX: usize = 16_384;
-/// Receivers of the broadcasts that wait at an arbiter: ten messages of the largest room.
+/// The most senders that divide a batch. Each further one adds a share, so that many small rooms are served in each round.
+pub const BROADCAST_SHARE_DIVISOR_MAX: usize = 8;
+/// The memory of the effects that wait in the broadcast queues of an arbiter, in addresses: ten lists of the largest room.
 pub const BROADCAST_BACKLOG_MAX: usize = 1_000_000;
 
 /// Sessions of an arbiter that ended in the last [`GATHER_TIMEOUT_MS`]. If their user moves, the arbiter hands over

@@ -4,11 +4,13 @@ use askama::Template;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stentor_admin::inputs::exact_address;
-use stentor_admin::operations::messages::files::{self, FileEntry};
+use stentor_admin::operations::messages::files;
 use stentor_admin::operations::messages::history;
 use stentor_admin::operations::messages::space::SpaceReport;
 use stentor_admin::operations::moderation::trace::{TraceReport, TracedMessage};
-use stentor_admin::operations::people::ban::BanReport;
+use stentor_admin::operations::people::ban::{BanListReport, BanReport, RemovedData};
+use stentor_admin::operations::people::ban_list::{BanEntry, UnbanAddress};
+use stentor_admin::operations::people::cleanups::CleanupEntry;
 use stentor_admin::operations::people::contacts::{self, AddressEntry, ContactEntry};
 use stentor_admin::operations::people::users;
 use stentor_admin::operations::programs::nodes::{self, NodeEntry};
@@ -19,7 +21,7 @@ use stentor_admin::{Operation, OperationEffect, OperationEntry};
 use crate::generic_output::{self, at};
 use crate::humanize::{bytes, capital, count, number, sentence};
 use crate::limits::SENTENCES_MAX;
-use crate::pages::{accounts, rooms};
+use crate::pages::{self, accounts, rooms};
 use crate::people::with_people;
 use crate::request::ConsoleRequest;
 use crate::selection::CHOSEN_FIELD;
@@ -42,18 +44,32 @@ pub(crate) async fn add(
         && generic_output::secret(output).is_none()
         && matches!(entry.metadata.effect, OperationEffect::Changes | OperationEffect::Destroys)
     {
-        let warnings: Vec<String> = read(at(output, &["warnings"])).unwrap_or_default();
-        add_sentences(page, &lines, &warnings);
+        add_sentences(page, &lines, &warnings(output));
     } else {
         generic_output::add(page, entry, output);
     }
+}
+
+/// The warnings in an operation's output.
+pub(crate) fn warnings(output: &Value) -> Vec<String> {
+    read(at(output, &["warnings"])).unwrap_or_default()
+}
+
+/// True if a line of a result is one of its warnings, which may have a prefix there.
+pub(crate) fn is_warning(line: &str, warnings: &[String]) -> bool {
+    warnings.iter().any(|warning| line.ends_with(warning.as_str()))
+}
+
+/// True if the rendering of an operation's output covers all its pages.
+pub(crate) fn has_own_paging(entry: &OperationEntry) -> bool {
+    entry.metadata.name == files::ListFiles::METADATA.name
 }
 
 /// Adds the lines of a result. Those that are among its warnings stand out.
 pub(crate) fn add_sentences(page: &mut ConsolePage, lines: &[String], warnings: &[String]) {
     let mut others = Vec::new();
     for line in lines {
-        if warnings.contains(line) {
+        if is_warning(line, warnings) {
             page.add(NoticeBox::new(StatusTone::Warn, sentence(line)));
         } else {
             others.push(sentence(line));
@@ -83,14 +99,26 @@ async fn add_custom(
     };
     match name {
         "user.ban" => page.add(TextCard { lines: ban(&read(output)?) }),
+        "user.ban-many" => page.add(TextCard { lines: ban_of_list(&read(output)?) }),
+        "user.cleanups" => page.add(cleanup_table(read(entries)?)),
         "trace" => trace(page, read(output)?),
         "space.files" | "space.accounts" | "space.rooms" => {
             let table = space(request, name, &read(output)?);
             page.add(with_people(request, table).await.ok()?);
         }
-        "file.list" => page.add(files(request, &read::<Vec<_>>(entries)?)),
+        "file.list" => match pages::files::table(request, read(input)?, read(output)?).await {
+            Ok(table) => page.add(table),
+            Err(error) => page.add(NoticeBox::error(&error)),
+        },
+        "ldap.status" | "ldap.sync" => pages::ldap::add_report(page, &read(output)?),
+        "user.banned" => page.add(ban_table(request, read(entries)?)),
+        "user.muted" => {
+            let table = pages::mutes::table(request, &read::<Vec<_>>(entries)?, false);
+            page.add(with_people(request, table).await.ok()?);
+        }
         "room.history" | "archive.search" => {
-            page.add(message_table(request, at(input, &["room"]).as_str(), read(entries)?))
+            let table = message_table(request, at(input, &["room"]).as_str(), read(entries)?);
+            page.add(with_people(request, table).await.ok()?);
         }
         "contact.list" => {
             page.set_actions([
@@ -98,21 +126,23 @@ async fn add_custom(
             ]);
             let mut table =
                 TableCard::new("", &["Contact", "Presence", "Sections"], "The account has no contacts.");
-            for ContactEntry { jid: contact, name, groups, subscription, .. } in read::<Vec<_>>(entries)? {
+            for entry in read::<Vec<ContactEntry>>(entries)? {
+                let ContactEntry { jid: contact, name, groups, subscription, .. } = entry;
                 let presence = match subscription.as_str() {
                     "both" => "Both see each other's presence",
                     "to" => "The account sees the contact's presence",
                     "from" => "The contact sees the account's presence",
                     _ => "Neither sees the other's presence",
                 };
+                let note = if entry.is_requesting { "Has sent a contact request" } else { "" };
                 let remove = action(
-                    "Remove",
+                    if entry.is_request_only { "Decline" } else { "Remove" },
                     &contacts::RemoveContact::METADATA,
                     &[("contact", &exact_address(&contact))],
                 );
                 let cells = vec![
                     TableCell::text(&contact).with_account(&contact).with_note(name.unwrap_or_default()),
-                    TableCell::text(presence),
+                    TableCell::text(presence).with_note(note),
                     TableCell::text(groups.join(", ")),
                 ];
                 table.add(cells, [remove]);
@@ -126,7 +156,7 @@ async fn add_custom(
             let mut table = TableCard::new("", &["Address"], "The account has blocked nobody.");
             for AddressEntry { jid, .. } in read::<Vec<_>>(entries)? {
                 table.add(
-                    vec![TableCell::text(&jid)],
+                    vec![TableCell::text(&jid).with_account(&jid)],
                     [action(
                         "Unblock",
                         &contacts::UnblockAddress::METADATA,
@@ -134,9 +164,9 @@ async fn add_custom(
                     )],
                 );
             }
-            page.add(table);
+            page.add(with_people(request, table).await.ok()?);
         }
-        "node.list" => {
+        "node.list" if !jid.is_empty() => {
             page.set_actions([
                 action("Subscribe", &nodes::SubscribeToNode::METADATA, &[]),
                 action("Create a node", &nodes::CreatePubSubNode::METADATA, &[]).map(PageLink::main),
@@ -173,7 +203,20 @@ async fn add_custom(
     Some(())
 }
 
-fn ban(report: &BanReport) -> Vec<String> {
+fn ban(BanReport { jid, is_dry_run, removed, .. }: &BanReport) -> Vec<String> {
+    removal(jid, "is", *is_dry_run, removed)
+}
+
+fn ban_of_list(report: &BanListReport) -> Vec<String> {
+    let (noun, verb) = if report.banned == 1 { ("address", "is") } else { ("addresses", "are") };
+    let mut lines = removal(&format!("{} {noun}", report.banned), verb, report.is_dry_run, &report.removed);
+    lines
+        .extend(report.skipped.iter().map(|account| format!("Skipped {}: {}.", account.jid, account.reason)));
+    lines
+}
+
+/// The sentences about a ban. `verb` agrees with `subject`.
+fn removal(subject: &str, verb: &str, is_dry_run: bool, report: &RemovedData) -> Vec<String> {
     let parts = [
         (report.waiting + report.unsent, "offline message"),
         (report.archived, "archived message"),
@@ -186,9 +229,13 @@ fn ban(report: &BanReport) -> Vec<String> {
     let parts: Vec<_> =
         parts.into_iter().filter(|(found, _)| *found > 0).map(|(found, thing)| count(found, thing)).collect();
     let removed = if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") };
-    let mut lines = vec![match report.is_dry_run {
-        true => format!("A ban of {} would remove {removed}.", report.jid),
-        false => format!("{} is banned. The ban removed {removed}.", report.jid),
+    let mut lines = vec![match (is_dry_run, &report.cleanup) {
+        (true, _) => format!("A ban of {subject} would remove {removed}."),
+        (false, None) => format!("{subject} {verb} banned. The ban removed {removed}."),
+        (false, Some(_)) => format!(
+            "{subject} {verb} banned. The ban has removed {removed} so far, and goes on in the background. \
+             “Clean-ups” on the page “Reports” lists it until it has ended."
+        ),
     }];
     lines.extend((report.owned > 0).then(|| {
         format!("It was the only owner of {}: {}.", count(report.owned, "room"), report.own_rooms.join(", "))
@@ -198,6 +245,28 @@ fn ban(report: &BanReport) -> Vec<String> {
             .then(|| format!("Accounts and rooms that did not respond: {}. Repeat the ban.", report.failed)),
     );
     lines
+}
+
+fn cleanup_table(cleanups: Vec<CleanupEntry>) -> TableCard {
+    let mut table = TableCard::new("", &["About", "Kind", "Requested"], "All clean-ups have ended.");
+    for CleanupEntry { about, kind, requested, .. } in cleanups {
+        table.add(vec![TableCell::text(about), TableCell::text(kind), TableCell::time(&requested)], []);
+    }
+    table
+}
+
+fn ban_table(request: &ConsoleRequest, bans: Vec<BanEntry>) -> TableCard {
+    let mut table = TableCard::new("", &["Address", "Banned at"], "No address of another server is banned.");
+    for BanEntry { jid, host } in bans {
+        let address = exact_address(&jid);
+        let values = [("jid", address.as_str()), ("host", host.as_deref().unwrap_or_default())];
+        let lift = request.action("Lift the ban", &UnbanAddress::METADATA, &values);
+        table.add(
+            vec![TableCell::text(&jid), TableCell::text(host.as_deref().unwrap_or("All domains"))],
+            [lift],
+        );
+    }
+    table
 }
 
 #[derive(Template)]
@@ -250,36 +319,6 @@ pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -
     table
 }
 
-/// Builds the table of uploaded files.
-fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
-    let title = format!(
-        "{} in {}",
-        bytes(files.iter().map(|file| file.bytes).sum()),
-        count(files.len() as u64, "file")
-    );
-    let mut table =
-        TableCard::new(&title, &["File", "Uploaded", "Size"], "The account has uploaded nothing.");
-    for FileEntry { name, file_name, account, bytes: size, time, .. } in files {
-        let file_name = file_name.as_deref();
-        // In a path, a plus is not a space.
-        let encoded: String =
-            form_urlencoded::byte_serialize(file_name.unwrap_or("file").as_bytes()).collect();
-        let link = format!("{}/upload/{name}/{}", request.public_url(account), encoded.replace('+', "%20"));
-        let download = PageLink::new("Download", link);
-        let delete =
-            request.action("Delete", &files::DeleteFile::METADATA, &[("file", name), ("account", account)]);
-        table.add(
-            vec![
-                TableCell::text(file_name.unwrap_or("No name on record")),
-                TableCell::time(time),
-                TableCell::text(bytes(*size)),
-            ],
-            [Some(download), delete],
-        );
-    }
-    table
-}
-
 /// The table of some messages. With a room, each has a button that removes it.
 pub(crate) fn message_table(
     request: &ConsoleRequest,
@@ -295,21 +334,20 @@ pub(crate) fn message_table(
         let remove = room.and_then(|room| removal_action(request, "Remove", room, &entry));
         let MessageEntry { author, message, .. } = entry;
         let from = message.from.unwrap_or_default();
-        let from = match from.split_once('/') {
-            Some((_, nickname)) if author.is_some() => nickname,
-            _ => from.as_str(),
+        let (address, resource) = from.split_once('/').unwrap_or((&from, ""));
+        let sender = match &author {
+            Some(author) if resource.is_empty() => TableCell::text(author).with_account(author),
+            Some(author) => TableCell::text(author).with_account(author).with_note(format!("as {resource}")),
+            None => TableCell::text(&from).with_account(address),
         };
-        let text = match message.text {
-            Some(text) => TableCell::text(text),
-            None if message.is_removed => TableCell::badge("Removed", StatusTone::Warn),
-            None => TableCell::badge("No text, or encrypted", StatusTone::Plain),
+        let text = match (message.text, message.subject) {
+            (Some(text), Some(subject)) => TableCell::text(format!("{subject}\n{text}")),
+            (Some(text), None) => TableCell::text(text),
+            (None, Some(subject)) => TableCell::text(format!("Subject: {subject}")),
+            (None, None) if message.is_removed => TableCell::badge("Removed", StatusTone::Warn),
+            (None, None) => TableCell::badge("No text, or encrypted", StatusTone::Plain),
         };
-        let cells = vec![
-            text,
-            TableCell::text(from).with_note(author.unwrap_or_default()),
-            TableCell::time(&message.time),
-        ];
-        table.add(cells, [remove]);
+        table.add(vec![text, sender, TableCell::time(&message.time)], [remove]);
     }
     table
 }

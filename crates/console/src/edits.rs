@@ -118,6 +118,7 @@ impl CurrentValues {
         let source = OperationEntry::find(source)?;
         let input = request.parse_form(source, domain, values).await?;
         crate::group_forms::check_typed_names(&input)?;
+        crate::field_checks::check_fields(&source.fields(), &input)?;
         let subject_fields: Vec<_> = source.fields().into_iter().map(|field| field.name).collect();
         // A form may name its domain or leave it out, and means the same one.
         let subject = if subject_fields == ["host"] {

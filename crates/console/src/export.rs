@@ -7,11 +7,12 @@ use actix_web::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, X_CONTENT_TYPE
 use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
-use stentor_admin::operations::people::user_export::{self, AccountExport};
+use stentor_admin::operations::people::user_export::ExportUser;
 use stentor_admin::operations::people::{profiles, sheet, user_list};
 use stentor_admin::spreadsheet::{BYTE_ORDER_MARK, csv_lines};
 use stentor_admin::{
-    ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata, OperationResult,
+    AdminContext, Caller, ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata,
+    OperationResult,
 };
 
 use crate::generic_output::{at, keys, plain, resume_cursor};
@@ -23,7 +24,7 @@ use crate::view::address;
 const NAME_COLUMN: &str = "name";
 
 /// Starts a response that the browser saves as a file.
-pub(crate) fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
+fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
     response
         .insert_header((CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")))
@@ -38,12 +39,15 @@ pub(crate) fn export_url(metadata: &OperationMetadata, values: &[(&str, &str)]) 
     address(&format!("/console/export/{}", metadata.name), values)
 }
 
-/// The data of an account, as XEP-0227.
-pub(crate) async fn account(request: &ConsoleRequest, jid: &str) -> OperationResult<HttpResponse> {
-    request.caller.require_role(&user_export::ExportUser::METADATA)?;
-    let input = user_export::ExportUser { jid: parse_required("jid", jid)? };
-    let AccountExport { xml, .. } = request.call(&input).await?;
-    Ok(download("account.xml", "application/xml").body(xml))
+/// The data of an account, as a ZIP archive.
+pub(crate) async fn account(
+    context: &AdminContext,
+    caller: &Caller,
+    jid: &str,
+) -> OperationResult<HttpResponse> {
+    caller.require_role(&ExportUser::METADATA)?;
+    let archive = context.export_archive(caller, ExportUser { jid: parse_required("jid", jid)? }).await?;
+    Ok(download("account.zip", "application/zip").streaming(archive))
 }
 
 /// The list of a domain's people, to edit in a spreadsheet.
@@ -68,6 +72,8 @@ pub(crate) async fn csv(
     if entry.metadata.effect != OperationEffect::Reads || !is_list {
         return Err(ControlError::not_found("there is no such list; check the address, or use the menu"));
     }
+    // These fields are empty in a plain list.
+    columns.retain(|column| !matches!(column.as_str(), "assigned_name" | "chosen_name" | "invited_count"));
     if is_account_list(entry) && !request.may_call(&profiles::ListProfiles::METADATA) {
         columns.retain(|column| column != NAME_COLUMN);
     }
@@ -95,7 +101,7 @@ async fn add_names(request: &ConsoleRequest, page: &mut Value) -> OperationResul
     let mut profiles = people::profiles(request, &addresses).await?;
     for account in accounts.iter_mut().filter_map(Value::as_object_mut) {
         let profile = account.get("jid").and_then(Value::as_str).and_then(|jid| profiles.remove(jid));
-        if let Some(name) = profile.and_then(|profile| profile.name) {
+        if let Some(name) = profile.and_then(|profile| profile.names.label()) {
             account.insert(NAME_COLUMN.to_owned(), Value::String(name));
         }
     }

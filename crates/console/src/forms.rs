@@ -13,6 +13,7 @@ use stentor_admin::limits::CONTROL_SHORT_TIMEOUT;
 use stentor_admin::{ControlError, FieldKind, InputField, OperationEffect, OperationEntry, OperationResult};
 
 use crate::edits::{CurrentValues, FormEdits, SHOWN_FIELD};
+use crate::field_checks::check_fields;
 use crate::group_forms::{self, GroupTask};
 use crate::guard::cross_site_error;
 use crate::humanize::sentence;
@@ -24,7 +25,6 @@ use crate::request::{ConsoleRequest, FormValues, too_large};
 use crate::selection::CHOSEN_FIELD;
 use crate::subjects::FormSubject;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
-use crate::wording::error_text;
 use crate::{custom_output, generic_output, group_moves, selection, subjects, titles};
 
 /// The response to showing or submitting a form.
@@ -48,6 +48,8 @@ struct OperationForm {
     inputs: Vec<FormInput>,
     /// The domains to choose from for names that are typed without one. Empty if there is no choice.
     domains: Vec<String>,
+    /// The one of them that is chosen.
+    domain: String,
     /// The accounts that fields suggest.
     accounts: Vec<FieldOption>,
     is_reading: bool,
@@ -77,13 +79,24 @@ impl OperationForm {
             fields = task.visible_fields(&fields);
         }
         let inputs = form_context.inputs(fields, values);
-        let has_choice = !form_context.is_named
+        // A form has one menu of domains, so that no two can disagree.
+        let shows_host = inputs.iter().any(|input| input.field.name == "host");
+        let is_resubmitted = values.contains("_proof") || values.contains("_run");
+        let has_choice = !shows_host
+            && (!form_context.is_named || is_resubmitted && !values.contains(CHOSEN_FIELD))
             && form_context.domains.len() > 1
             && inputs.iter().any(FormInput::needs_domain);
         let own = if is_reading { ("_run", "yes") } else { ("_proof", request.csrf_token.as_str()) };
         let shown = form_context.current_values().map(CurrentValues::to_json).unwrap_or_default();
-        let kept = ["_back", "_next", "_domain", CHOSEN_FIELD].map(|name| (name, values.get(name)));
-        let hidden = kept.into_iter().chain([own, (SHOWN_FIELD, shown.as_str())]);
+        let mut kept = vec!["_back", "_next", CHOSEN_FIELD];
+        if !has_choice {
+            kept.push("_domain");
+        }
+        if !shows_host && form_context.domains.len() == 1 {
+            kept.push("host");
+        }
+        let kept = kept.into_iter().map(|name| (name, values.get(name)));
+        let hidden = kept.chain([own, (SHOWN_FIELD, shown.as_str())]);
         let hidden = hidden.chain(task.map(GroupTask::hidden_values).unwrap_or_default());
         Self {
             entry,
@@ -95,6 +108,7 @@ impl OperationForm {
             fixed: Vec::new(),
             inputs,
             domains: if has_choice { form_context.domains.clone() } else { Vec::new() },
+            domain: form_context.domain.clone(),
             accounts: form_context.accounts.clone(),
             is_reading,
             confirmation: confirmation(entry),
@@ -223,7 +237,11 @@ pub(crate) async fn show(
         return Ok(submit(request, entry, values.clone()).await);
     }
     let mut page = page(request, entry, values);
-    let subject = subjects::add(&mut page, request, entry, values).await?;
+    let subject = if may_run {
+        subjects::add(&mut page, request, entry, values).await?
+    } else {
+        FormSubject::default()
+    };
     let form = OperationForm::new(request, entry, &FormContext::load(request, entry, values).await, values);
     page.add(form.with_subject(&subject, values));
     Ok(FormOutcome::Page(StatusCode::OK, Box::new(page)))
@@ -254,7 +272,7 @@ pub(crate) async fn submit(
         Err(error) => {
             // If the subject cannot be shown, the form shows the fields that name it.
             let subject = subjects::add(&mut page, request, entry, &values).await.unwrap_or_default();
-            let notice = Some(NoticeBox::new(StatusTone::Bad, error_text(&error, &entry.fields())));
+            let notice = Some(NoticeBox::error(&error));
             page.add(OperationForm { notice, ..form.with_subject(&subject, &values) });
             return FormOutcome::Page(error_status(&error), Box::new(page));
         }
@@ -264,13 +282,22 @@ pub(crate) async fn submit(
     } else {
         entry.format_output(&input, &output)
     };
+    let failure = entry.failure(&input, &output);
+    if let Some(failure) = &failure {
+        page.add(NoticeBox::error(failure));
+    }
+    let warnings = custom_output::warnings(&output);
+    let has_succeeded =
+        failure.is_none() && !lines.iter().all(|line| custom_output::is_warning(line, &warnings));
     if is_dry_run {
         page.add(NoticeBox::new(StatusTone::Plain, "Nothing was changed. This is what would happen."));
         custom_output::add(&mut page, request, entry, &input, &output).await;
         page.add(form);
     } else if matches!(entry.metadata.effect, OperationEffect::Reads | OperationEffect::Discloses) {
         custom_output::add(&mut page, request, entry, &input, &output).await;
-        if let Some(after) = generic_output::resume_cursor(entry, &output) {
+        if !custom_output::has_own_paging(entry)
+            && let Some(after) = generic_output::resume_cursor(entry, &output)
+        {
             page.add(OperationForm::new(request, entry, &form_context, &values).next_page(&values, after));
         }
         match form.inputs.as_slice() {
@@ -282,6 +309,7 @@ pub(crate) async fn submit(
             _ => page.add(form),
         }
     } else if let [line] = lines.as_slice()
+        && has_succeeded
         && line.len() < FLASH_BYTES_MAX
         && generic_output::secret(&output).is_none()
     {
@@ -292,7 +320,7 @@ pub(crate) async fn submit(
         if !values.get("_next").is_empty() {
             page.back = Some(PageLink::new("Back", safe_return_path(values.get("_next"))));
         }
-        if generic_output::secret(&output).is_none() {
+        if has_succeeded && generic_output::secret(&output).is_none() {
             page.add(NoticeBox::new(StatusTone::Good, "Done."));
         }
         custom_output::add(&mut page, request, entry, &input, &output).await;
@@ -354,6 +382,7 @@ async fn call(
             input.entry(field.name.as_str()).or_insert(empty);
         }
     }
+    check_fields(&fields, &input)?;
     if input.to_string().len() > entry.metadata.input_bytes_max {
         return Err(too_large(entry.metadata.input_bytes_max));
     }

@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 use stentor_admin::inputs::{AccountJid, GroupJid};
+use stentor_admin::operations::people::group_list::GroupEntry;
 use stentor_admin::{ControlError, InputField, OperationEntry, OperationResult};
 
+use crate::humanize::count;
 use crate::request::FormValues;
 
 /// The name of the field that chooses a task.
@@ -122,6 +124,15 @@ pub(crate) fn check_typed_names(input: &Value) -> OperationResult<()> {
             typed(member)
         ))),
         None => Ok(()),
+    }
+}
+
+/// The people of a group, such as `2 members and 3 invited`.
+pub(crate) fn head_count(entry: &GroupEntry) -> String {
+    let members = count(entry.size as u64, "member");
+    match entry.invited_remark() {
+        Some(invited) => format!("{members} {invited}"),
+        None => members,
     }
 }
 

@@ -11,13 +11,13 @@ use stentor_admin::{ControlError, ControlErrorKind, Operation, OperationEntry, O
 
 use crate::custom_output;
 use crate::forms::{self, FormOutcome, safe_return_path};
-use crate::humanize::{count, split_at_number};
-use crate::inputs::first_group_entries;
+use crate::group_forms::head_count;
+use crate::humanize::split_at_number;
+use crate::inputs::first_groups_with_invited;
 use crate::layout::{error_page, error_status};
 use crate::limits::SUGGESTED_GROUPS_MAX;
 use crate::request::{ConsoleRequest, FormValues, parse_required};
 use crate::view::{NoticeBox, PageLink, StatusTone, address};
-use crate::wording::error_text;
 
 /// The beginning of a field's name. The address of the row's group follows.
 const FIELD_PREFIX: &str = "to:";
@@ -60,7 +60,7 @@ impl MovableGroups {
             "" => request.domains().await.into_iter().next().unwrap_or_default(),
             named => named.to_owned(),
         };
-        let (mut entries, has_more) = first_group_entries(request, &domain).await?;
+        let (mut entries, has_more) = first_groups_with_invited(request, &domain).await?;
         entries.retain(GroupEntry::has_chosen_members);
         let mut addresses = HashMap::new();
         for entry in &entries {
@@ -101,7 +101,8 @@ impl MovableGroups {
                 None => staying.push(entry),
             }
         }
-        staying.retain(|entry| entry.size > 0 && targets.contains(&entry.group));
+        let has_people = |entry: &GroupEntry| entry.size > 0 || entry.invited_count > Some(0);
+        staying.retain(|entry| has_people(entry) && targets.contains(&entry.group));
         let names: Vec<&str> = staying.iter().map(|entry| entry.name.as_str()).collect();
         let warning = (!names.is_empty()).then(|| NoticeBox {
             lead: format!("No next class for {}.", names.join(", ")),
@@ -129,12 +130,7 @@ impl MovableGroups {
         let row = |entry: &GroupEntry| {
             let field = format!("{FIELD_PREFIX}{}", entry.group);
             let typed = values.get(&field).to_owned();
-            GroupMoveRow {
-                field,
-                name: entry.name.clone(),
-                members: count(entry.size as u64, "member"),
-                typed,
-            }
+            GroupMoveRow { field, name: entry.name.clone(), members: head_count(entry), typed }
         };
         let back = safe_return_path(values.get("_back")).to_owned();
         GroupMovesForm {
@@ -144,7 +140,7 @@ impl MovableGroups {
                 ("_domain", self.domain.clone()),
                 ("_back", back.clone()),
             ],
-            // A group without members can have invited or deleted people.
+            // A group without members can have deleted people.
             rows: self.entries.iter().map(row).collect(),
             names: self.entries.iter().map(|entry| entry.name.clone()).collect(),
             offers_force: false,
@@ -230,8 +226,7 @@ pub(crate) async fn submit(
             FormOutcome::Page(StatusCode::OK, Box::new(page))
         }
         Err(error) => {
-            let form =
-                groups.form(request, values, vec![NoticeBox::new(StatusTone::Bad, error_text(error, &[]))]);
+            let form = groups.form(request, values, vec![NoticeBox::error(error)]);
             page.add(GroupMovesForm { offers_force: error.kind == ControlErrorKind::Conflict, ..form });
             FormOutcome::Page(error_status(error), Box::new(page))
         }

@@ -8,7 +8,8 @@ use data_encoding::BASE64URL_NOPAD;
 use stentor_admin::listener::TransportSecurity;
 use stentor_admin::operations::people::{sheet, user_export};
 use stentor_admin::{
-    AdminContext, Caller, ControlError, Operation, OperationEntry, OperationResult, read_body,
+    AdminContext, Caller, ControlError, Operation, OperationEffect, OperationEntry, OperationResult,
+    read_body,
 };
 use stentor_http::browser::is_cross_site;
 
@@ -17,6 +18,7 @@ use crate::layout::{error_page, error_status, redirect, render_in_layout};
 use crate::limits::{FORM_TIMEOUT, LOGIN_BYTES_MAX};
 use crate::login::{self, ConsoleLogin};
 use crate::request::{ConsoleRequest, FormValues, too_large};
+use crate::resubmission::notice_page;
 use crate::view::{ConsolePage, NoticeBox, StatusTone};
 use crate::{assets, export, pages, people, second_factor};
 
@@ -40,8 +42,8 @@ async fn handle_authenticated(
 ) -> HttpResponse {
     let login = match ConsoleLogin::from_request(&context, &request).await {
         Ok(Some(login)) => login,
-        Ok(None) => return redirect("/console/login"),
-        Err(error) => return login::login_error_page(&error, ""),
+        Ok(None) => return handle_without_login(&context, &request, body).await,
+        Err(error) => return login::login_error_page(&error, &FormValues::default()),
     };
     let console_request = context.admit(login.caller.clone()).and_then(|caller| {
         ConsoleRequest::new(
@@ -54,7 +56,7 @@ async fn handle_authenticated(
     });
     let console_request = match console_request {
         Ok(console_request) => console_request,
-        Err(error) => return login::login_error_page(&error, ""),
+        Err(error) => return login::login_error_page(&error, &FormValues::default()),
     };
     let is_enrolment = console_request.path == second_factor::PATH;
     match second_factor::is_enrolment_required(&context, &login).await {
@@ -62,29 +64,46 @@ async fn handle_authenticated(
             return redirect(second_factor::PATH);
         }
         Ok(_) => {}
-        Err(error) => return login::login_error_page(&error, ""),
+        Err(error) => return login::login_error_page(&error, &FormValues::default()),
     }
     let response = match *request.method() {
-        Method::GET | Method::POST if is_enrolment => {
-            let body = (request.method() == Method::POST).then_some(body);
-            second_factor::handle_request(&console_request, &context, &login, &request, body).await
+        Method::GET if is_enrolment => {
+            second_factor::handle_request(&console_request, &context, &login, &request, None).await
         }
-        Method::GET | Method::HEAD => show(&console_request, &request).await,
+        Method::GET | Method::HEAD => show(&console_request, &context, &request).await,
         Method::POST => submit(&console_request, &context, login, &request, body).await,
         _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),
     };
-    response.unwrap_or_else(|error| {
-        render_in_layout(
-            &console_request,
-            error_status(&error),
-            &error_page(pages::section_of(&console_request.path), &error),
-        )
-    })
+    response.unwrap_or_else(|error| error_response(&console_request, &error))
 }
 
-async fn show(console_request: &ConsoleRequest, request: &HttpRequest) -> OperationResult<HttpResponse> {
+/// Leads to the login page, unless the request repeats a form that was carried out.
+async fn handle_without_login(
+    context: &AdminContext,
+    request: &HttpRequest,
+    body: web::Payload,
+) -> HttpResponse {
+    if request.method() == Method::POST
+        && let Ok(values) = read_form(request, body, LOGIN_BYTES_MAX, None).await
+        && let Some(response) = login::response_after_logout(context, request, &values).await
+    {
+        return response;
+    }
+    login::redirect_to_login(request)
+}
+
+fn error_response(console_request: &ConsoleRequest, error: &ControlError) -> HttpResponse {
+    let page = error_page(pages::section_of(&console_request.path), error);
+    render_in_layout(console_request, error_status(error), &page)
+}
+
+async fn show(
+    console_request: &ConsoleRequest,
+    context: &AdminContext,
+    request: &HttpRequest,
+) -> OperationResult<HttpResponse> {
     // Some operations that only read call other servers, or take long. So a link on another site does not start one.
-    let is_own = !is_cross_site(request);
+    let is_own = !is_cross_site(request) && !console_request.query.contains(login::LINKED_PARAMETER);
     if let Some(name) = console_request.path.strip_prefix("/console/do/") {
         return Ok(outcome_response(
             console_request,
@@ -99,7 +118,7 @@ async fn show(console_request: &ConsoleRequest, request: &HttpRequest) -> Operat
         return match name {
             _ if !is_own => Err(cross_site_error()),
             _ if name == user_export::ExportUser::METADATA.name => {
-                export::account(console_request, console_request.parameter("jid")).await
+                export::account(context, &console_request.caller, console_request.parameter("jid")).await
             }
             _ if name == sheet::ExportSheet::METADATA.name => export::people_sheet(console_request).await,
             _ => export::csv(console_request, OperationEntry::find(name)?).await,
@@ -131,22 +150,51 @@ async fn submit(
 ) -> OperationResult<HttpResponse> {
     let entry = match console_request.path.strip_prefix("/console/do/") {
         Some(name) => Some(forms::require_allowed(console_request, OperationEntry::find(name)?)?),
-        None if console_request.path == "/console/logout" => None,
+        None if ["/console/logout", second_factor::PATH].contains(&console_request.path.as_str()) => None,
         None => {
             return Err(ControlError::not_found("there is no such form; check the address, or use the menu"));
         }
     };
     let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.metadata.input_bytes_max);
     let values = read_form(request, body, bytes_max, Some(&console_request.caller)).await?;
-    login.check_form(context, request, &values).await?;
-    match entry {
-        Some(entry) => Ok(outcome_response(
-            console_request,
-            request,
-            forms::submit(console_request, entry, values).await,
-        )),
-        None => login.log_out(context, request).await,
+    if let Err(error) = login.check_form(context, request, &values).await {
+        return login::response_after_logout(context, request, &values).await.ok_or(error);
     }
+    let is_preview = entry.is_some_and(|entry| is_preview(entry, &values));
+    let submission = if is_preview { None } else { login::submission(context, request, &values) };
+    let handler =
+        handle_form(console_request.clone(), context.clone(), login, request.clone(), entry, values);
+    Ok(context.handle_form_once(submission, Box::pin(handler)).await.unwrap_or_else(notice_page))
+}
+
+/// True if a form changes nothing, so that sending it again should give a fresh result.
+fn is_preview(entry: &OperationEntry, values: &FormValues) -> bool {
+    let has_field = |name| entry.fields().iter().any(|field| field.name == name);
+    matches!(entry.metadata.effect, OperationEffect::Reads | OperationEffect::Discloses)
+        || has_field("dry_run") && values.get("dry_run") == "true"
+        || entry.metadata.name == sheet::ImportSheet::METADATA.name && values.get("apply").is_empty()
+}
+
+/// Carries out a form whose login and CSRF token have been checked.
+async fn handle_form(
+    console_request: ConsoleRequest,
+    context: AdminContext,
+    login: ConsoleLogin,
+    request: HttpRequest,
+    entry: Option<&'static OperationEntry>,
+    values: FormValues,
+) -> HttpResponse {
+    let response = match entry {
+        Some(entry) => {
+            let outcome = forms::submit(&console_request, entry, values).await;
+            Ok(outcome_response(&console_request, &request, outcome))
+        }
+        None if console_request.path == second_factor::PATH => {
+            second_factor::handle_request(&console_request, &context, &login, &request, Some(&values)).await
+        }
+        None => login.log_out(&context, &request).await,
+    };
+    response.unwrap_or_else(|error| error_response(&console_request, &error))
 }
 
 fn outcome_response(

@@ -64,7 +64,7 @@ impl FormContext {
     pub(crate) async fn load(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> Self {
         let fields = entry.fields();
         let domains = request.domains().await;
-        let chosen = ["_domain", "host"]
+        let chosen = ["host", "_domain"]
             .map(|name| values.get(name).to_owned())
             .into_iter()
             .find(|value| !value.is_empty());
@@ -231,16 +231,15 @@ impl FormContext {
 async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<(Vec<FieldOption>, bool)> {
     let input = user_list::ListUsers {
         host: parse_optional("host", host)?,
-        prefix: None,
         limit: Some(SUGGESTED_ACCOUNTS_MAX as u16),
-        after: None,
+        ..user_list::ListUsers::default()
     };
     let list = request.call(&input).await?;
     let addresses: Vec<&str> = list.entries.iter().map(|user| user.jid.as_str()).collect();
     let profiles = people::profiles(request, &addresses).await?;
     let option = |jid: &str| FieldOption {
         value: jid.to_owned(),
-        name: profiles.get(jid).and_then(|profile| profile.name.clone()).unwrap_or_default(),
+        name: profiles.get(jid).and_then(|profile| profile.names.label()).unwrap_or_default(),
     };
     Ok((addresses.into_iter().map(option).collect(), list.has_more))
 }
@@ -250,7 +249,24 @@ pub(crate) async fn first_group_entries(
     request: &ConsoleRequest,
     host: &str,
 ) -> OperationResult<(Vec<GroupEntry>, bool)> {
+    read_first_groups(request, host, false).await
+}
+
+/// The [first groups](first_group_entries) of a host, with the numbers of their invited people.
+pub(crate) async fn first_groups_with_invited(
+    request: &ConsoleRequest,
+    host: &str,
+) -> OperationResult<(Vec<GroupEntry>, bool)> {
+    read_first_groups(request, host, true).await
+}
+
+async fn read_first_groups(
+    request: &ConsoleRequest,
+    host: &str,
+    invited: bool,
+) -> OperationResult<(Vec<GroupEntry>, bool)> {
     let input = group_list::ListGroups {
+        invited,
         host: parse_optional("host", host)?,
         prefix: None,
         limit: Some(SUGGESTED_GROUPS_MAX as u16),
@@ -333,6 +349,11 @@ impl FormInput {
         self.field.kind == FieldKind::Address && !has_all_groups
     }
 
+    /// True if its boxes change with the form's domain.
+    pub(crate) fn lists_groups(&self) -> bool {
+        takes_groups(&self.field)
+    }
+
     pub(crate) fn takes_account(&self) -> bool {
         takes_account(&self.field)
     }
@@ -361,7 +382,7 @@ impl FormInput {
         } else if self.needs_domain() {
             help += " The part before the @ is enough.";
             if self.field.format == "address" {
-                help += " If an account name looks like a domain, add a trailing dot to mean the domain.";
+                help += " End a domain with a dot.";
             }
         }
         if self.field.is_list {

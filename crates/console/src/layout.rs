@@ -6,11 +6,11 @@ use actix_web::http::header::{CACHE_CONTROL, LOCATION};
 use askama::Template;
 use stentor_admin::{CallerIdentity, ControlError};
 use stentor_http::browser::html;
+use stentor_http::forms::with_form_ids;
 
 use crate::pages::{MenuEntry, visible_menu};
 use crate::request::ConsoleRequest;
-use crate::view::{ConsolePage, NoticeBox, StatusTone};
-use crate::wording::error_text;
+use crate::view::{ConsolePage, NoticeBox};
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_console::frame";
@@ -53,7 +53,7 @@ pub(crate) fn render_in_layout(
 /// Builds the response for a whole HTML document.
 pub(crate) fn render_document(status: StatusCode, document: &impl Template) -> HttpResponse {
     match document.render() {
-        Ok(text) => html(status, CONTENT_SECURITY_POLICY).body(text),
+        Ok(text) => html(status, CONTENT_SECURITY_POLICY).body(with_form_ids(&text)),
         Err(error) => {
             tracing::error!(
                 target: LOG_TARGET, %error,
@@ -85,6 +85,6 @@ pub(crate) fn error_page(section: &'static str, error: &ControlError) -> Console
         _ => "That did not work",
     };
     let mut page = ConsolePage::new(section, title);
-    page.add(NoticeBox::new(StatusTone::Bad, error_text(error, &[])));
+    page.add(NoticeBox::error(error));
     page
 }

@@ -58,3 +58,9 @@ pub(crate) const OWN_INVITATIONS_MAX: usize = 20;
 
 /// The people of one cohort whom the summary of a preview names. A link leads to the rows of the others.
 pub(crate) const COHORT_NAMED_MAX: usize = 3;
+
+/// The time before its end from which a certificate is marked, unless the server renews it. It outlasts a holiday.
+pub(crate) const CERTIFICATE_WARNING_TIME: Duration = Duration::from_hours(14 * 24);
+
+/// Bytes of the address to which a login returns. Proxies take 4 KiB of headers, and encoding can triple it.
+pub(crate) const RETURN_ADDRESS_BYTES_MAX: usize = 1_000;

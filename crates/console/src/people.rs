@@ -42,12 +42,20 @@ pub(crate) fn avatar(profile: &ProfileEntry) -> Avatar {
     // The hash changes with the picture, so browsers may cache it.
     let picture_url = |hash: &str| address(PICTURE_PATH, &[("jid", &profile.jid), ("v", hash)]);
     let local = profile.jid.split('@').next().unwrap_or_default();
-    let name = profile.name.as_deref().and_then(|name| name.split('(').next()).unwrap_or(local);
+    let name = profile.names.main().and_then(|name| name.split('(').next()).unwrap_or(local);
     let words = name.split(|character: char| !character.is_alphanumeric());
     let mut initials = words.filter_map(|word| word.chars().next());
     let first = initials.next();
     let initials = first.into_iter().chain(initials.next_back()).flat_map(char::to_uppercase).collect();
     Avatar { url: profile.picture_hash.as_deref().map(picture_url), initials }
+}
+
+/// The line below a person's name.
+pub(crate) fn address_and_own_name(profile: &ProfileEntry) -> String {
+    match profile.names.remark() {
+        Some(remark) => format!("{} · {remark}", profile.jid),
+        None => profile.jid.clone(),
+    }
 }
 
 /// Adds the names and pictures to the cells of a table that hold an account.
@@ -63,13 +71,10 @@ pub(crate) async fn with_people(
         let note = std::mem::take(&mut cell.note);
         *cell = accounts::link(&profile.jid).with_note(note);
         cell.avatar = Some(avatar(profile));
-        if let Some(name) = profile.name.clone() {
-            cell.text = name;
-            cell.note = if cell.note.is_empty() {
-                profile.jid.clone()
-            } else {
-                format!("{} · {}", profile.jid, cell.note)
-            };
+        if let Some(name) = profile.names.main() {
+            cell.text = name.to_owned();
+            let details = address_and_own_name(profile);
+            cell.note = if cell.note.is_empty() { details } else { format!("{details} · {}", cell.note) };
         }
     }
     Ok(table)

@@ -63,13 +63,13 @@ pub(crate) fn parse_optional<T: DeserializeOwned>(field: &str, text: &str) -> Op
         return Ok(None);
     }
     serde_json::from_value(Value::from(text))
-        .map_err(|error| ControlError::bad_request(format!("{field}: {error}")))
+        .map_err(|error| ControlError::bad_request(error).with_field(field))
 }
 
-/// Parses the text for a required field of an operation's input. An empty or invalid text gets the error that the API
-/// gives for `field`.
+/// Parses the text for a required field of an operation's input. The error of an empty or invalid text names `field`.
 pub(crate) fn parse_required<T: DeserializeOwned>(field: &str, text: &str) -> OperationResult<T> {
-    parse_optional(field, text)?.ok_or_else(|| ControlError::bad_request(format!("missing field `{field}`")))
+    parse_optional(field, text)?
+        .ok_or_else(|| ControlError::bad_request("a value is needed").with_field(field))
 }
 
 /// The fuzz target: a parsed form is within the limits, and survives a round trip.
@@ -161,6 +161,16 @@ impl ConsoleRequest {
     /// The host to which the domain of an address belongs.
     pub(crate) fn host_of(&self, address: &str) -> Option<String> {
         self.context.host_of(address.split('/').next()?.split_once('@')?.1)
+    }
+
+    /// True if this domain has the rooms of a host.
+    pub(crate) fn is_room_service(&self, domain: &str) -> bool {
+        self.context.hosts().is_room_service(domain)
+    }
+
+    /// The host to which a domain belongs, such as that of its rooms.
+    pub(crate) fn host_of_domain(&self, domain: &str) -> Option<String> {
+        self.context.host_of(domain)
     }
 
     /// True if this is a host whose accounts the person may see.
@@ -287,13 +297,14 @@ mod tests {
     #[test]
     fn empty_text_is_a_missing_field() {
         assert_eq!(parse_optional::<AccountJid>("after", ""), Ok(None));
-        let expected = ControlError::bad_request("missing field `jid`");
+        let expected = ControlError::bad_request("a value is needed").with_field("jid");
         assert_eq!(parse_required::<AccountJid>("jid", ""), Err(expected));
     }
 
     #[test]
     fn invalid_text_is_refused_with_the_name_of_its_field() {
-        let expected = ControlError::bad_request("after: \"example.org\": write an account as name@domain");
+        let expected =
+            ControlError::bad_request("\"example.org\": write an account as name@domain").with_field("after");
         assert_eq!(parse_optional::<AccountJid>("after", "example.org"), Err(expected));
     }
 

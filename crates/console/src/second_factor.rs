@@ -1,17 +1,15 @@
 //! The page on which an account sets up its second factor, and gets its recovery codes.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use askama::Template;
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::listener::client_address;
 use stentor_admin::second_factor::new_secret;
 use stentor_admin::{AdminContext, CallerIdentity, ControlError, OperationResult, qr};
 
-use crate::guard::read_form;
-use crate::humanize::{count, sentence};
+use crate::humanize::count;
 use crate::layout::{error_status, render_in_layout};
-use crate::limits::LOGIN_BYTES_MAX;
 use crate::login::{ConsoleLogin, with_login};
 use crate::request::{ConsoleRequest, FormValues};
 use crate::view::{ConsolePage, NoticeBox, SecretCard, StatusTone};
@@ -47,13 +45,13 @@ pub(crate) async fn is_enrolment_required(
     }
 }
 
-/// Shows the page. If there is a `body`, handles it as the page's form first.
+/// Shows the page. If there are `values`, handles them as the page's form first.
 pub(crate) async fn handle_request(
     console_request: &ConsoleRequest,
     context: &AdminContext,
     login: &ConsoleLogin,
     request: &HttpRequest,
-    body: Option<web::Payload>,
+    values: Option<&FormValues>,
 ) -> OperationResult<HttpResponse> {
     let CallerIdentity::Account(jid) = &login.caller.identity else {
         return Err(ControlError::not_found(
@@ -62,16 +60,14 @@ pub(crate) async fn handle_request(
     };
     let account = AccountJid(jid.clone());
     let mut page = ConsolePage::new("", "Second factor");
-    let Some(body) = body else {
+    let Some(values) = values else {
         add_state(&mut page, console_request, context, &account, "").await?;
         return Ok(render_in_layout(console_request, StatusCode::OK, &page));
     };
-    let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
-    login.check_form(context, request, &values).await?;
-    let recovery_codes = match submit(context, &account, &values).await {
+    let recovery_codes = match submit(context, &account, values).await {
         Ok(recovery_codes) => recovery_codes,
         Err(error) => {
-            page.add(NoticeBox::new(StatusTone::Bad, sentence(&error.message)));
+            page.add(NoticeBox::error(&error));
             add_state(&mut page, console_request, context, &account, values.get("secret")).await?;
             return Ok(render_in_layout(console_request, error_status(&error), &page));
         }

@@ -1,6 +1,6 @@
 //! Selecting accounts in a list, and passing them to the form of an operation.
 //!
-//! A list sends `_account` for each ticked row, or `_all` with its search. The form then gets the addresses themselves, so it
+//! A list sends `_account` for each ticked row, and `_all` with its search. The form then gets the addresses themselves, so it
 //! changes exactly the accounts that it has shown.
 
 use stentor_admin::limits::SELECTED_ACCOUNTS_MAX;
@@ -43,9 +43,14 @@ impl SelectionBar {
             return None;
         }
         let mut hidden = vec![(CHOSEN_FIELD, "yes".to_owned()), ("_back", request.url_with(&[]))];
-        for (name, parameter) in
-            [("_search", "q"), ("_group", "group"), ("_host", "domain"), ("_state", "state")]
-        {
+        for (name, parameter) in [
+            ("_search", "q"),
+            ("_group", "group"),
+            ("_host", "domain"),
+            ("_state", "state"),
+            ("_since", "since"),
+            ("_before", "before"),
+        ] {
             hidden.push((name, request.parameter(parameter).to_owned()));
         }
         Some(Self { all_label, hidden, buttons })
@@ -72,8 +77,8 @@ pub(crate) async fn initial_values(
     if !values.contains(CHOSEN_FIELD) {
         return Ok(values);
     }
-    let accounts = if !values.contains("_all") {
-        values.all("_account").lines().map(str::to_owned).collect()
+    let mut accounts = if !values.contains("_all") {
+        Vec::new()
     } else if entry.metadata.name == user_trash::RestoreUsers::METADATA.name {
         deleted_accounts(request).await?
     } else {
@@ -82,10 +87,18 @@ pub(crate) async fn initial_values(
             group: parse_optional("group", values.get("_group"))?,
             host: parse_optional("host", values.get("_host"))?,
             disabled: values.get("_state") == DISABLED_STATE,
+            created_since: parse_optional("created_since", values.get("_since"))?,
+            created_before: parse_optional("created_before", values.get("_before"))?,
             among: Vec::new(),
         };
         request.call(&input).await?.accounts
     };
+    // Ticks from an earlier search count too.
+    for ticked in values.all("_account").lines() {
+        if !accounts.iter().any(|account| account == ticked) {
+            accounts.push(ticked.to_owned());
+        }
+    }
     let first = accounts.first();
     let first = first
         .ok_or_else(|| ControlError::bad_request("no account is selected; go back, and tick at least one"))?;

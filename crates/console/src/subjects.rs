@@ -5,12 +5,13 @@ use stentor_admin::inputs::{AccountJid, DisableCause};
 use stentor_admin::operations::messages::history;
 use stentor_admin::operations::moderation::{report_details, reports as report_list};
 use stentor_admin::operations::people::{owned_rooms, user_selection};
-use stentor_admin::{OperationEntry, OperationResult};
+use stentor_admin::{CallerIdentity, OperationEntry, OperationResult};
 
 use crate::custom_output::message_table;
+use crate::deletions;
 use crate::humanize::count;
 use crate::limits::SELECTED_NAMED_MAX;
-use crate::pages::{REPORTS, accounts, reports};
+use crate::pages::{REPORTS, accounts, mutes, reports};
 use crate::people::{self, with_people};
 use crate::request::{ConsoleRequest, FormValues, parse_required};
 use crate::selection::{CHOSEN_FIELD, accounts_field};
@@ -41,7 +42,7 @@ pub(crate) async fn add(
     values: &FormValues,
 ) -> OperationResult<FormSubject> {
     if !values.contains(CHOSEN_FIELD) {
-        return Ok(FormSubject::default());
+        return Ok(FormSubject::fixing(deletions::add(page, request, entry, values).await?));
     }
     match entry.metadata.name {
         "room.retract" => {
@@ -72,6 +73,10 @@ pub(crate) async fn add(
                 button: Some("Ban from the room"),
                 ..FormSubject::fixing(&["room", "person", "affiliation"])
             })
+        }
+        "user.mute" | "user.unmute" => {
+            page.add(mutes::subject(request, values).await?);
+            Ok(FormSubject::fixing(&["jid", "room"]))
         }
         _ => {
             let field = accounts_field(entry).map_or_else(|| "jid".to_owned(), |field| field.name);
@@ -106,6 +111,14 @@ async fn add_accounts(
         && let [account] = &accounts[..]
     {
         add_open_reports(page, request, account).await?;
+    }
+    if matches!(
+        entry.metadata.name,
+        "user.trash" | "user.remove" | "user.delete-many" | "user.disable-many" | "user.ban-many"
+    ) && let ([account], CallerIdentity::Account(own)) = (&accounts[..], &request.caller.identity)
+        && account.0 == *own
+    {
+        page.add(NoticeBox::new(StatusTone::Warn, "This is your own account, so you will be logged out."));
     }
     if entry.metadata.name == "user.trash" {
         let days = count(request.undo_delete_days(), "day");
@@ -144,11 +157,9 @@ async fn add_non_leavers(
         return Ok(());
     }
     let input = user_selection::SelectUsers {
-        search: None,
-        group: None,
-        host: None,
         disabled: true,
         among: accounts.to_vec(),
+        ..user_selection::SelectUsers::default()
     };
     let mut table = TableCard::new("Not leavers: suspended or banned", &["Account", "State"], "");
     table.remark = "They stay disabled. Enable each on its own page.".to_owned();

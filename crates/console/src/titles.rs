@@ -17,11 +17,13 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("contact.list", "Contacts of an account", "Show"),
     ("domain.add", "Add domains", "Add domains"),
     ("domain.remove", "Delete a domain with all its data", "Delete"),
+    ("file.delete", "Delete a file", "Delete"),
     ("file.list", "Files of an account", "Show"),
     ("group.move", "Move accounts to another group", "Move"),
     ("invitation.links", "Invitations to hand out", "Show"),
     ("invite", "Invite somebody", "Invite somebody"),
-    ("node.list", "Nodes of an account", "Show"),
+    ("ldap.status", "Last LDAP sync", "Show"),
+    ("node.list", "Nodes", "Show"),
     ("report.dismiss", "Dismiss reports", "Dismiss"),
     ("room.config", "Settings of a room", "Save"),
     ("room.history", "History of a room", "Search"),
@@ -31,16 +33,22 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("sheet.import", "Import the list of people", "Preview the changes"),
     ("token.create", "Create a token", "Create a token"),
     ("trace", "Trace messages", "Trace"),
+    ("user.ban-many", "Ban accounts", "Ban"),
+    ("user.banned", "Banned addresses", "Show"),
     ("user.befriend", "Make two accounts contacts", "Make them contacts"),
+    ("user.cleanups", "Clean-ups", "Show"),
     ("user.delete-many", "Delete accounts with their own chats and contacts", "Delete"),
     ("user.disable-many", "Disable accounts", "Disable"),
     ("user.enable-many", "Enable accounts", "Enable"),
     ("user.export", "Export an account's data", "Export"),
+    ("user.mute", "Mute a person", "Mute"),
+    ("user.muted", "Muted people", "Show"),
     ("user.onboard", "Create an account", "Create an account"),
     ("user.restore", "Restore accounts", "Restore"),
     ("user.set-groups", "Change the groups", "Save"),
     ("user.trash", "Delete accounts", "Delete"),
     ("user.unban", "Lift a ban", "Lift the ban"),
+    ("user.unmute", "Lift a mute", "Lift the mute"),
     ("user.unrestrict", "Lift the restriction of accounts", "Lift the restriction"),
     ("welcome.change", "Welcome message", "Save"),
 ];
@@ -91,11 +99,6 @@ pub(crate) fn without_commands(help: &str) -> String {
     kept.trim_end_matches([',', ' ']).replace('`', "")
 }
 
-/// An error without its last clause, if that one only points to a command.
-pub(crate) fn without_command_hint(message: &str) -> &str {
-    message.split_once("; `stentor ").map_or(message, |(cause, _)| cause)
-}
-
 /// The heading, and the rest of the help. Sentences that name a command are left out.
 pub(crate) fn heading(entry: &OperationEntry) -> (String, String) {
     let schema = entry.input_schema();
@@ -122,15 +125,6 @@ mod tests {
             assert!(!intro.starts_with(&heading) && !intro.contains("stentor "), "{heading}: {intro}");
         }
         assert!(TITLE_OVERRIDES.iter().all(|(name, ..)| OperationEntry::find(name).is_ok()));
-    }
-
-    #[test]
-    fn error_loses_only_its_command_hint() {
-        assert_eq!(
-            without_command_hint("it is not blocked; `stentor s2s blocked` lists the blocks"),
-            "it is not blocked"
-        );
-        assert_eq!(without_command_hint("it is taken; choose another"), "it is taken; choose another");
     }
 
     #[test]

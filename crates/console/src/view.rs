@@ -4,7 +4,9 @@ use std::fmt;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
+use stentor_admin::ControlError;
 
+use crate::humanize::{label, sentence};
 use crate::selection::SelectionBar;
 
 /// The content of a page, without the layout around it.
@@ -144,6 +146,7 @@ pub(crate) struct TableCell {
     is_code: bool,
     /// The time of RFC 3339 that it shows. The script shows it in the browser's zone.
     datetime: Option<String>,
+    has_seconds: bool,
     /// The address of the account that it shows, for [`with_people`](crate::people::with_people).
     pub account: Option<String>,
     pub avatar: Option<Avatar>,
@@ -163,6 +166,11 @@ impl TableCell {
     /// A time of RFC 3339.
     pub(crate) fn time(text: &str) -> Self {
         Self { datetime: Some(text.to_owned()), ..Self::text(crate::humanize::time(text)) }
+    }
+
+    /// A time of RFC 3339, to the second.
+    pub(crate) fn second(text: &str) -> Self {
+        Self { text: crate::humanize::second(text), has_seconds: true, ..Self::time(text) }
     }
 
     pub(crate) fn link(text: impl Into<String>, href: String) -> Self {
@@ -265,6 +273,12 @@ pub(crate) struct NoticeBox {
 impl NoticeBox {
     pub(crate) fn new(tone: StatusTone, text: impl Into<String>) -> Self {
         Self { tone, lead: String::new(), text: text.into(), link: None }
+    }
+
+    /// The box with the cause of an error, after the label of its field. Its hint is for the command line.
+    pub(crate) fn error(error: &ControlError) -> Self {
+        let lead = error.field.as_ref().map(|field| format!("{}:", label(field))).unwrap_or_default();
+        Self { lead, ..Self::new(StatusTone::Bad, sentence(&error.message)) }
     }
 }
 

@@ -20,8 +20,14 @@ impl Broadcast {
         Self { stanza, to, except, next: 0 }
     }
 
-    pub(crate) fn stanza(&self) -> &Stanza {
+    /// The stanza, without a recipient.
+    pub fn stanza(&self) -> &Stanza {
         &self.stanza
+    }
+
+    /// Its share of the memory of the list, in addresses.
+    pub fn list_share(&self) -> usize {
+        self.to.len() / Arc::strong_count(&self.to)
     }
 
     /// The number of addresses that are left.

@@ -15,16 +15,43 @@ use serde::{Deserialize, Serialize};
 pub enum FormatChange {
     /// Each member keeps the restriction of an account that loses its last restricted group, and can lift it.
     KeptRestrictions,
+    /// A node selects the items that an operator lists by their times.
+    ItemsByTime,
     /// An account knows which of its groups have everybody, and those leave out restricted accounts.
     AutomaticMemberships,
+    /// A service's node has more affiliations than fit into its record, and a record for each further one.
+    OverflowAffiliations,
     /// A group records that its restriction was lifted, and who has stayed from the time when it had everybody.
     EndedGroupFlags,
+    /// The audit log files the reads and the traffic of programs apart from a domain's other entries.
+    AuditClasses,
+    /// The registry inserts a record only if it is new, which the receipts of web forms need.
+    FormReceipts,
+    /// A group that its directory lacks is dormant, and its room keeps the members' affiliations meanwhile.
+    DormantGroups,
+    /// A room that ends passes its last messages to the accounts of its subscribers, which store them for a moment.
+    LastRoomMessages,
     /// A room records the user who has created it.
     RoomCreators,
     /// A host records the SASL mechanisms for which imported accounts have no keys.
     KeylessMechanisms,
     /// A cluster has an entity with the log of revocations.
     RevocationLog,
+    /// A name records the rights of a former user of an old server, and a host that it has messages without an author.
+    FormerUsers,
+    /// An account records for whom a room has passed on a private message or an invitation.
+    RelayedAuthors,
+    /// A webhook's queue records its next attempt, and counts the dropped events of which its receiver knows.
+    WebhookProgress,
+    /// A ban takes a domain, and leaves its search to a job, as an erasure does. An account records since when its
+    /// archive is complete.
+    BanCleanups,
+    /// A node stores a subscription under its device's tag, and an account ends its temporary subscriptions.
+    DeviceSubscriptions,
+    /// An account or a room records and applies a mute.
+    Mutes,
+    /// A node withdraws the notifications that wait, and has their outcomes reported.
+    NotificationOutcomes,
 }
 
 /// The number of a format level. A level that another program names may be unknown to this one.

@@ -3,8 +3,8 @@
 
 use crate::limits::PANICS_MAX;
 use crate::{
-    CommitError, CommitOffer, Entity, EntityEvent, EntityKey, Epoch, MailboxGate, Now, OutgoingEffect,
-    QueryResult, RetireReason, SessionHandover, SessionKey, Shell, ShellOutput, ToSession,
+    CommitError, CommitOffer, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, MailboxGate, Now,
+    OutgoingEffect, QueryResult, RetireReason, SessionHandover, SessionKey, Shell, ShellOutput, ToSession,
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -28,6 +28,17 @@ pub enum SupervisorMessage {
     Shutdown,
     /// The settings have changed.
     Reconfigure,
+}
+
+impl SupervisorMessage {
+    /// False if the message must not keep an idle entity loaded. Otherwise a backend that polls who is online would keep
+    /// each account that has ever logged in.
+    fn is_activity(&self) -> bool {
+        !matches!(
+            self,
+            Self::StopIfIdle | Self::Event(EntityEvent::Command(_, EntityCommand::ListSessions), _)
+        )
+    }
 }
 
 /// A failure, for the log. The supervisor has already dealt with its consequences.
@@ -125,6 +136,11 @@ impl<E: Entity> EntitySupervisor<E> {
         context: impl Fn() -> E::Context,
         out: &mut Vec<ShellOutput>,
     ) -> Option<EntityFailure> {
+        if message.is_activity()
+            && let Some(events) = &mut self.events_since_idle
+        {
+            *events = events.saturating_add(1);
+        }
         match message {
             SupervisorMessage::Event(event, is_counted) => {
                 if is_counted {
@@ -223,9 +239,7 @@ impl<E: Entity> EntitySupervisor<E> {
         if std::mem::take(&mut self.is_idle_expired) && self.may_stop() && self.gate.close() {
             return self.stop();
         }
-        if let Some(events) = &mut self.events_since_idle {
-            *events = events.saturating_add(1);
-        } else if self.may_stop() {
+        if self.events_since_idle.is_none() && self.may_stop() {
             let is_vacant = self.shell.as_ref().is_some_and(|shell| shell.entity().is_vacant());
             if is_vacant && !may_stay() && self.gate.close() {
                 return self.stop();

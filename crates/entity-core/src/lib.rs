@@ -22,6 +22,7 @@
 //! | `account_model/` | the records of an account that logins, operations and other entities read |
 //! | `room_model/` | a room's configuration, ranks, directory entry and stored messages |
 //! | `node_model/` | the rules for all publish-subscribe nodes, personal ones and those of services |
+//! | `mutes/` | the record of a mute in an account or a room, and the filter for a muted person's stanzas |
 //! | `administration/` | stored tokens, certificates and the audit log, reading of archives, stanzas from backends |
 //! | `directory/` | pages, indexes and batched reports, for the directories of rooms and nodes |
 //! | `domains/` | the domain table, the catalog that stores it, tenants, and the erasure of a removed domain |
@@ -64,6 +65,7 @@ mod domains;
 pub mod footprint;
 pub mod groups;
 pub mod hosts;
+pub mod mutes;
 pub mod names;
 pub mod node_model;
 pub mod protocol;

@@ -11,6 +11,8 @@ pub const RESPONSE: u64 = 10_000;
 pub const ROOM_CONFIRMATION: u64 = 30_000;
 /// The time for which the stanzas of a room wait behind a private message that a script decides.
 pub const PRIVATE_MESSAGE: u64 = 3_000;
+/// The time after which a throttled sender asks again. Its audience still has deliveries for about that long.
+pub const THROTTLE_POLL: u64 = 10;
 
 const _: () = {
     assert!(FORWARD_RETRY < PARKED_REQUEST, "a parked request must outlast one lost forward");

@@ -4,11 +4,14 @@ use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 
+use actix_http::{HttpService, KeepAlive};
+use actix_service::{IntoServiceFactory as _, ServiceFactoryExt as _, map_config};
+use actix_web::dev::AppConfig;
 use actix_web::http::StatusCode;
 use actix_web::{App, HttpResponse, web};
 
 use crate::limits::{CHALLENGE_CONNECTIONS_MAX, LINGER_TIMEOUT, REQUEST_HEAD_TIMEOUT};
-use crate::server::{TEXT, uncached_response, with_timeout};
+use crate::server::{TEXT, limited_server, uncached_response, with_timeout};
 use crate::{LocalFuture, PlainHttpServer};
 
 /// The source of pending challenges. It is called on the thread of this server, and must not block it.
@@ -28,23 +31,20 @@ impl PlainHttpServer {
     ) -> io::Result<Self> {
         Self::spawn("acme", move || {
             let source = web::Data::from(source);
-            let app = move || {
-                App::new()
+            let service = move || {
+                let app = App::new()
                     .app_data(source.clone())
                     .route("/.well-known/acme-challenge/{token}", web::get().to(challenge))
+                    .into_factory();
+                let app = app.map_err(|error: actix_web::Error| error.error_response());
+                let http = HttpService::build()
+                    .client_request_timeout(REQUEST_HEAD_TIMEOUT)
+                    .client_disconnect_timeout(LINGER_TIMEOUT)
+                    .keep_alive(KeepAlive::Disabled)
+                    .h1(map_config(app, |()| AppConfig::default()));
+                http.tcp().map_err(drop)
             };
-            let mut server = actix_web::HttpServer::new(app)
-                .workers(1)
-                .max_connections(CHALLENGE_CONNECTIONS_MAX)
-                .client_request_timeout(REQUEST_HEAD_TIMEOUT)
-                .client_disconnect_timeout(LINGER_TIMEOUT)
-                .keep_alive(None)
-                .shutdown_timeout(LINGER_TIMEOUT.as_secs())
-                .disable_signals();
-            for listener in listeners {
-                server = server.listen(listener)?;
-            }
-            Ok(server.run())
+            limited_server(listeners, CHALLENGE_CONNECTIONS_MAX, service)
         })
     }
 }

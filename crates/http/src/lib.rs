@@ -15,6 +15,7 @@
 
 pub mod browser;
 mod challenges;
+pub mod forms;
 pub mod limits;
 mod metrics;
 mod public;

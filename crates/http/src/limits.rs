@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Concurrent connections: some probes and scrapers, each with a few. More wait in the listener's backlog.
+/// Concurrent connections: some probes and scrapers, each with a few. A further one evicts one of them.
 pub const CONNECTIONS_MAX: usize = 64;
 
 /// Concurrent connections for ACME challenges. A CA connects from a few hosts, but everybody can reach the port.

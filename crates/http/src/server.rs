@@ -7,13 +7,17 @@ use std::sync::mpsc::sync_channel;
 use std::{io, thread};
 
 use actix_http::HttpService;
-use actix_service::{IntoServiceFactory as _, ServiceFactoryExt as _, fn_service, map_config};
+use actix_service::{
+    IntoServiceFactory as _, Service as _, ServiceFactory, ServiceFactoryExt as _, apply_fn_factory,
+    fn_service, map_config,
+};
 use actix_web::dev::{AppConfig, Server, ServerHandle};
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use actix_web::rt::System;
 use actix_web::rt::time::timeout;
 use actix_web::{App, HttpResponse, web};
+use stentor_inbound::{ConnectionLimiter, ConnectionLimits};
 use tokio::net::TcpStream;
 
 use crate::limits::{CONNECTIONS_MAX, IDLE_TIMEOUT, LINGER_TIMEOUT, REQUEST_HEAD_TIMEOUT, SOURCE_TIMEOUT};
@@ -92,13 +96,40 @@ fn server(listeners: Vec<TcpListener>, source: Arc<dyn OpsSource>) -> io::Result
         });
         preamble.and_then(http.map_err(drop))
     };
+    limited_server(listeners, CONNECTIONS_MAX, service)
+}
+
+/// A server with at most `connections_max` connections, each served by a service of `new_service`. Any connection can
+/// be evicted for a new one, since a response takes only a moment.
+pub(crate) fn limited_server<F>(
+    listeners: Vec<TcpListener>,
+    connections_max: usize,
+    new_service: impl Fn() -> F + Clone + Send + 'static,
+) -> io::Result<Server>
+where
+    F: ServiceFactory<TcpStream, Config = (), Response = (), Error = ()> + 'static,
+{
+    let limiter = ConnectionLimiter::default();
+    let limited = move || {
+        let limiter = limiter.clone();
+        apply_fn_factory(new_service(), move |socket: TcpStream, service: &F::Service| {
+            let limits = ConnectionLimits::total(connections_max);
+            let permit = socket.peer_addr().ok().and_then(|peer| limiter.admit(peer.ip(), limits));
+            let served = service.call(socket);
+            async move {
+                let Some(permit) = permit else { return Err(()) };
+                permit.eviction().clone().or_run(served).await.unwrap_or(Err(()))
+            }
+        })
+    };
     let mut server = Server::build()
         .workers(1)
-        .max_concurrent_connections(CONNECTIONS_MAX)
+        // The library would stop accepting at this number, which includes evicted connections until they are closed.
+        .max_concurrent_connections(2 * connections_max)
         .shutdown_timeout(LINGER_TIMEOUT.as_secs())
         .disable_signals();
     for listener in listeners {
-        server = server.listen("http", listener, service.clone())?;
+        server = server.listen("http", listener, limited.clone())?;
     }
     Ok(server.run())
 }

@@ -18,6 +18,8 @@ pub(crate) struct SpoolLocation {
     pub is_plain: bool,
     /// True for an offline message, whatever its JSON says.
     pub is_pending: bool,
+    /// True if the id in its JSON is that of another message, so that it needs a new one.
+    pub drops_id: bool,
 }
 
 /// The properties of a message that are available without parsing its JSON.
@@ -91,6 +93,9 @@ impl RowCache {
         let mut record = parse_piece(self.json_at(spool, location)?)?;
         if let TransferRecord::Message(message) = &mut record {
             message.is_waiting |= location.is_pending;
+            if location.drops_id {
+                message.id = None;
+            }
         }
         Ok(record)
     }
@@ -149,6 +154,33 @@ impl ImportSpool {
         Ok(())
     }
 
+    /// ejabberd takes a message's time in microseconds for its id, so in an archive that came from a system with coarser
+    /// times, different messages share one. The first keeps it, and the others get the hash of their JSON. `all` is
+    /// sorted by hash. Returns true if a hash has changed.
+    fn separate_simultaneous(&self, all: &mut [MessageHeader], row_cache: &mut RowCache) -> Result<bool> {
+        let mut is_changed = false;
+        for same_id in all.chunk_by_mut(|first, second| first.hash == second.hash) {
+            let mut archived =
+                same_id.iter_mut().filter(|header| header.has_id && header.is_archived).peekable();
+            let (Some(first), Some(_)) = (archived.next(), archived.peek()) else { continue };
+            let microseconds = row_cache.id(self, first)?.and_then(|id| id.parse::<u64>().ok());
+            if microseconds.is_none_or(|microseconds| microseconds / 1_000 != first.at) {
+                continue;
+            }
+            let first_hash = stable_hash(row_cache.json_at(self, first.location)?);
+            for header in archived {
+                let hash = stable_hash(row_cache.json_at(self, header.location)?);
+                if hash != first_hash {
+                    header.hash = hash;
+                    header.location.drops_id = true;
+                    header.location.is_plain = false;
+                    is_changed = true;
+                }
+            }
+        }
+        Ok(is_changed)
+    }
+
     /// The messages of an owner in their order, and those that are left out because an earlier one has their id.
     pub(crate) fn messages(&self, owner: &TransferOwner) -> Result<(Vec<MessageHeader>, Vec<MessageHeader>)> {
         let mut select =
@@ -166,6 +198,7 @@ impl ImportSpool {
                     byte_range: Some((start, length)),
                     is_plain: has_id && is_archived && !is_pending,
                     is_pending,
+                    drops_id: false,
                 };
                 all.push(MessageHeader { location, position, hash, at, has_id, is_archived });
                 start += length;
@@ -173,6 +206,9 @@ impl ImportSpool {
         }
         all.sort_unstable_by_key(|message_header| (message_header.hash, message_header.offset()));
         let mut row_cache = RowCache::default();
+        if self.separate_simultaneous(&mut all, &mut row_cache)? {
+            all.sort_unstable_by_key(|message_header| (message_header.hash, message_header.offset()));
+        }
         let mut duplicates = Vec::new();
         let mut archived_copies = BTreeMap::new();
         let mut failure = Ok(());

@@ -11,6 +11,7 @@
 //! This crate knows none of Stentor's stored formats, and the entities know no format of another server. The commands
 //! are in `crates/server/src/cli/transfer/` (`docs/decisions/0033-import.md`).
 
+mod absent_people;
 mod archives;
 mod collector;
 mod ejabberd;

@@ -151,6 +151,9 @@ impl MigrationReport {
             TransferRecord::Chat { .. } => "boxes and mutes of chats",
             TransferRecord::Push { .. } => "push registrations",
             TransferRecord::Settings { .. } | TransferRecord::OccupantKey(_) if is_room => "rooms",
+            TransferRecord::Settings { .. } if matches!(owner, TransferOwner::Node { .. }) => {
+                "nodes of services"
+            }
             TransferRecord::Settings { .. } | TransferRecord::OccupantKey(_) => "personal nodes",
             TransferRecord::Affiliation { .. } if is_room => "members and bans of rooms",
             TransferRecord::Affiliation { .. } => "affiliations with nodes",

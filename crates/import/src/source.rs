@@ -130,6 +130,10 @@ pub fn read(
             ));
         }
         origin.insert(source_format.origin(&path.unwrap_or_default()));
+        collector.spool.is_whole_server |= !matches!(
+            source_format,
+            SourceFormat::Xep0227 | SourceFormat::Export | SourceFormat::ProsodyGroups
+        );
         has_files |= matches!(source_format, SourceFormat::ProsodyFolder | SourceFormat::ProsodySql);
         is_ejabberd |= matches!(source_format, SourceFormat::EjabberdDump | SourceFormat::EjabberdSql);
         collector.report.borrow_mut().sources.push(format!("{source_name}: {}", source_format.description()));
@@ -182,6 +186,7 @@ fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'
     match start.trim_prefix("\u{feff}".as_bytes()).trim_ascii_start() {
         [] => refuse("it is empty"),
         [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
+        [b'P', b'K', 3, 4, ..] => refuse("this is a ZIP archive. Unpack it, and import its folder"),
         [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),
         [b'[', ..] => prosody::read_groups(path, collector).map(|()| SourceFormat::ProsodyGroups),
         start if start.starts_with(br#"{"stentor_export":"#) => {

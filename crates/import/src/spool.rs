@@ -13,9 +13,13 @@ use stentor_transfer::{TransferOwner, TransferRecord, TransferRecordKind};
 /// The sort order of some kinds of records within their owner. `ImportBatch` explains the order.
 pub(crate) mod rank {
     pub(crate) const LAST_LOGOUT: u8 = 0;
+    pub(crate) const CONTACTS: u8 = 1;
+    pub(crate) const REQUESTS: u8 = 2;
     pub(crate) const NODES: u8 = 7;
     pub(crate) const CARD_IS_REPLACED: u8 = 9;
     pub(crate) const MESSAGES: u8 = 10;
+    /// The affiliations and the subscribers of a room.
+    pub(crate) const MEMBERS: u8 = 12;
     pub(crate) const LAST: u8 = 15;
     pub(crate) const FILES: u8 = 16;
     /// The only row of an owner that an earlier run has imported, and that the sources no longer have.
@@ -44,6 +48,8 @@ pub struct ImportSpool {
     pub(crate) added: Cell<i64>,
     pub(crate) message_batch: RefCell<MessageBatch>,
     pub(crate) origin: ImportSourceIdentity,
+    /// True if the sources are a server's own data, which has all its accounts. XML may have any part of them.
+    pub(crate) is_whole_server: bool,
 }
 
 /// How a record is put into the spool.
@@ -60,8 +66,8 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
     let single = Some(String::new());
     match record {
         TransferRecord::LastLogout { .. } => (rank::LAST_LOGOUT, "", 0, single),
-        TransferRecord::Contact(contact) => (1, "", 0, Some(contact.jid.clone())),
-        TransferRecord::Request { jid, .. } => (2, "", 0, Some(jid.clone())),
+        TransferRecord::Contact(contact) => (rank::CONTACTS, "", 0, Some(contact.jid.clone())),
+        TransferRecord::Request { jid, .. } => (rank::REQUESTS, "", 0, Some(jid.clone())),
         TransferRecord::Blocked(_) => (3, "", 0, single),
         TransferRecord::Private(xml) => (4, "", 0, xml.split('>').next().map(Into::into)),
         TransferRecord::Preferences { .. } => (5, "", 0, single),
@@ -69,9 +75,9 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
         TransferRecord::Push { service, node, .. } => (6, "", 0, Some(format!("{service} {node}"))),
         TransferRecord::Settings { node, .. } => (rank::NODES, node, 0, single),
         TransferRecord::Affiliation { jid, .. } if matches!(owner, TransferOwner::Room(_)) => {
-            (12, "", 0, Some(jid.clone()))
+            (rank::MEMBERS, "", 0, Some(jid.clone()))
         }
-        TransferRecord::RoomSubscriber { jid, .. } => (12, "", 1, Some(jid.clone())),
+        TransferRecord::RoomSubscriber { jid, .. } => (rank::MEMBERS, "", 1, Some(jid.clone())),
         TransferRecord::Affiliation { node, jid, .. } => (rank::NODES, node, 1, Some(jid.clone())),
         TransferRecord::Subscription { node, jid, .. } => (rank::NODES, node, 2, Some(jid.clone())),
         TransferRecord::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
@@ -93,14 +99,14 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
 pub(crate) fn kind_for_rank(rank: u8) -> TransferRecordKind {
     match rank {
         rank::LAST_LOGOUT => TransferRecordKind::Logout,
-        1 | 2 => TransferRecordKind::Contacts,
+        rank::CONTACTS | rank::REQUESTS => TransferRecordKind::Contacts,
         3 => TransferRecordKind::Blocked,
         5 => TransferRecordKind::Preferences,
         6 => TransferRecordKind::Push,
         4 | rank::NODES | 8 | 9 => TransferRecordKind::Nodes,
         rank::MESSAGES => TransferRecordKind::Messages,
         11 => TransferRecordKind::Subject,
-        12 => TransferRecordKind::Affiliations,
+        rank::MEMBERS => TransferRecordKind::Affiliations,
         13 => TransferRecordKind::Disabled,
         _ => TransferRecordKind::Last,
     }
@@ -214,6 +220,7 @@ impl ImportSpool {
             added: Cell::new(0),
             message_batch: RefCell::default(),
             origin: ImportSourceIdentity::default(),
+            is_whole_server: false,
         })
     }
 
@@ -325,7 +332,7 @@ impl ImportSpool {
             Ok((
                 rank,
                 hash.cast_unsigned(),
-                SpoolLocation { row, byte_range: None, is_plain: false, is_pending: false },
+                SpoolLocation { row, byte_range: None, is_plain: false, is_pending: false, drops_id: false },
             ))
         })?;
         let mut rows = rows.collect::<Result<Vec<_>, _>>()?;

@@ -208,7 +208,7 @@ impl BlockListFetcher<'_> {
                     Duration::MAX
                 }
                 Err(error) => {
-                    self.failures.insert(source.name.clone(), error.message);
+                    self.failures.insert(source.name.clone(), error.to_string());
                     BLOCK_LIST_RETRY_DELAY
                 }
             };

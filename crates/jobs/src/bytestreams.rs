@@ -4,12 +4,12 @@
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use sha1::{Digest, Sha1};
 use stentor_config::BytestreamsConfig;
+use stentor_inbound::{ConnectionLimiter, ConnectionLimits, ConnectionPermit};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, ns};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,9 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// The limits on connections that are not activated yet: in total, and per address.
-const PENDING_MAX: usize = 1_000;
-const PENDING_PER_ADDRESS_MAX: usize = 32;
+/// The limits on connections that are not activated yet. A further one evicts one of them.
+const PENDING_LIMITS: ConnectionLimits = ConnectionLimits { total_max: 1_000, address_max: 32 };
 /// Transfers of all accounts.
 const TRANSFERS_MAX: usize = 1_000;
 /// The time from a connection to its activation.
@@ -38,7 +37,8 @@ pub struct BytestreamProxy {
     settings: BytestreamsConfig,
     port: u16,
     pending: Mutex<HashMap<TransferHash, Vec<PendingSocket>>>,
-    addresses: TransferPermits,
+    /// The connections that are not activated yet.
+    connections: ConnectionLimiter,
     accounts: TransferPermits,
 }
 
@@ -75,7 +75,7 @@ impl BytestreamProxy {
             settings: settings.clone(),
             port,
             pending: Mutex::default(),
-            addresses: TransferPermits::default(),
+            connections: ConnectionLimiter::default(),
             accounts: TransferPermits::default(),
         })
     }
@@ -88,20 +88,17 @@ impl BytestreamProxy {
                 sleep(Duration::from_millis(100)).await;
                 continue;
             };
-            let network = match peer.ip().to_canonical() {
-                IpAddr::V4(address) => address.to_string(),
-                IpAddr::V6(address) => (address.to_bits() >> 64).to_string(),
-            };
-            if let Some(permit) = self.addresses.try_acquire(network, PENDING_PER_ADDRESS_MAX, PENDING_MAX) {
+            if let Some(permit) = self.connections.admit(peer.ip(), PENDING_LIMITS) {
                 tokio::spawn(Arc::clone(&self).wait_for_activation(socket, permit));
             }
         }
     }
 
-    /// Holds a connection until it is activated or times out.
-    async fn wait_for_activation(self: Arc<Self>, mut socket: TcpStream, _: TransferPermit) {
+    /// Holds a connection until it is activated, times out or is evicted.
+    async fn wait_for_activation(self: Arc<Self>, mut socket: TcpStream, permit: ConnectionPermit) {
         let end = Instant::now() + ACTIVATION_TIMEOUT;
-        let Ok(Ok(name)) = timeout(ACTIVATION_TIMEOUT, read_request(&mut socket)).await else { return };
+        let request = permit.eviction().clone().or_run(read_request(&mut socket));
+        let Ok(Some(Ok(name))) = timeout(ACTIVATION_TIMEOUT, request).await else { return };
         let (pending, activation) = oneshot::channel();
         let is_party = {
             let mut all = self.pending.lock();
@@ -118,7 +115,7 @@ impl BytestreamProxy {
             tokio::select! {
                 Ok(taker) = activation => drop(taker.send(socket)),
                 () = closed(&socket) => {}
-                () = sleep_until(end) => {}
+                _ = permit.eviction().clone().or_run(sleep_until(end)) => {}
             }
         } else {
             drop(activation);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stentor_entity_core::{DomainState, Hosts};
 use stentor_runtime::RuntimeHandle;
+use tokio::sync::Notify;
 
 use crate::block_lists::BlockListSources;
 use crate::bytestreams::BytestreamProxy;
@@ -42,6 +43,8 @@ pub struct JobContext {
     pub expiry_time_keeper: Arc<ExpiryTimeKeeper>,
     /// The state of each job.
     pub job_statuses: Arc<JobStatuses>,
+    /// Wakes the job of the clean-ups.
+    pub cleanup_added: Arc<Notify>,
 }
 
 impl JobContext {
@@ -58,8 +61,8 @@ impl JobContext {
         if self.hosts().get(domain).is_some() {
             return Ok(());
         }
-        let message = format!("{domain} is not served here; `stentor domain list` shows the served domains");
-        Err(ControlError::not_found(message))
+        Err(ControlError::not_found(format!("{domain} is not served here"))
+            .with_hint("`stentor domain list` shows the served domains"))
     }
 
     /// Refuses to create something at a served domain whose host is not open.

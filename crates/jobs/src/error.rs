@@ -1,9 +1,11 @@
 //! The error type of control requests.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::io;
 
 use serde::{Deserialize, Serialize};
+use stentor_entity_core::stanza::limit::LimitKind;
+use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType};
 
 /// The result of a request.
 pub type ControlResult<T> = Result<T, ControlError>;
@@ -19,20 +21,60 @@ pub fn without_final_period(reason: impl Display) -> String {
 }
 
 /// The error of a control request.
+///
+/// Its [`Display`] joins the field, the cause and the hint. Commands, the API and other processes get that text, while a
+/// page shows the parts that suit it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message}")]
+#[serde(from = "SerializedControlError", into = "SerializedControlError")]
 pub struct ControlError {
     /// The kind, for programs.
     pub kind: ControlErrorKind,
-    /// The reason, for people.
+    /// The path of the input's field that is invalid, such as `members[0]`.
+    pub field: Option<Box<str>>,
+    /// The cause, for people. It includes a remedy that every caller needs.
     pub message: String,
+    /// A command that helps further. Pages leave it out, because they have their own lists and buttons.
+    pub hint: Option<Box<str>>,
     /// The errors in the configuration, if they are the reason, as in `stentor check --json`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "mistakes")]
     pub diagnostics: Vec<serde_json::Value>,
     /// True if it is unavailable until the operator changes the server, so that trying again is of no use.
-    #[serde(skip)]
     pub is_permanent: bool,
+    /// The seconds after which a retry can succeed, if they are known.
+    pub retry_seconds: Option<u64>,
+}
+
+impl Display for ControlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(field) = &self.field {
+            write!(f, "{field}: ")?;
+        }
+        f.write_str(&self.message)?;
+        if let Some(hint) = &self.hint {
+            write!(f, "; {hint}")?;
+        }
+        Ok(())
+    }
+}
+
+/// A [`ControlError`] as another process gets it.
+#[derive(Serialize, Deserialize)]
+struct SerializedControlError {
+    kind: ControlErrorKind,
+    message: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "mistakes")]
+    diagnostics: Vec<serde_json::Value>,
+}
+
+impl From<ControlError> for SerializedControlError {
+    fn from(error: ControlError) -> Self {
+        Self { kind: error.kind, message: error.to_string(), diagnostics: error.diagnostics }
+    }
+}
+
+impl From<SerializedControlError> for ControlError {
+    fn from(SerializedControlError { kind, message, diagnostics }: SerializedControlError) -> Self {
+        Self { diagnostics, ..Self::new(kind, message) }
+    }
 }
 
 /// The kinds of errors. Only after `Fault` and `TimedOut` may the request have had an effect.
@@ -51,9 +93,9 @@ pub enum ControlErrorKind {
     Refused,
     /// Not possible at the moment: the server starts, drains, or lacks something.
     Unavailable,
-    /// The caller has used up its quota. Only callers from the network get this.
+    /// The caller has reached a rate limit.
     TooManyRequests,
-    /// It took too long. It may still be carried out.
+    /// It took too long, or its response was lost. It may still be carried out.
     TimedOut,
     /// A fault of the server or its disk. The log has the details.
     Fault,
@@ -62,7 +104,61 @@ pub enum ControlErrorKind {
 impl ControlError {
     /// An error of this kind.
     pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), diagnostics: Vec::new(), is_permanent: false }
+        Self {
+            kind,
+            field: None,
+            message: message.into(),
+            hint: None,
+            diagnostics: Vec::new(),
+            is_permanent: false,
+            retry_seconds: None,
+        }
+    }
+
+    /// The error for a request that an entity has refused. Its kind says whether a retry can succeed.
+    pub fn from_stanza_error(error: &StanzaError, message: impl Into<String>) -> Self {
+        use StanzaCondition::{
+            Conflict, InternalServerError, ItemNotFound, PolicyViolation, UnexpectedRequest,
+        };
+        let kind = match (LimitKind::from_error(error), error.condition, error.kind) {
+            (Some(LimitKind::Rate { seconds }), ..) => {
+                return Self {
+                    retry_seconds: Some(seconds),
+                    ..Self::new(ControlErrorKind::TooManyRequests, message)
+                };
+            }
+            // These can have the type `wait`, but waiting alone does not end them.
+            (Some(LimitKind::Quota), ..) | (_, PolicyViolation | UnexpectedRequest, _) => {
+                ControlErrorKind::Refused
+            }
+            (.., StanzaErrorType::Wait) => ControlErrorKind::Unavailable,
+            (_, ItemNotFound, _) => ControlErrorKind::NotFound,
+            (_, Conflict, _) => ControlErrorKind::Conflict,
+            (_, InternalServerError, _) => ControlErrorKind::Fault,
+            _ => ControlErrorKind::Refused,
+        };
+        Self::new(kind, message)
+    }
+
+    /// Adds the command that helps further.
+    pub fn with_hint(self, hint: impl Into<Box<str>>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
+    /// Names the field of the input that is invalid.
+    pub fn with_field(self, path: impl Into<Box<str>>) -> Self {
+        Self { field: Some(path.into()), ..self }
+    }
+
+    /// Puts a text before the cause, such as the part of the request that is already done.
+    pub fn with_context(self, context: impl Display) -> Self {
+        let field = self.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+        Self { field: None, message: format!("{context}: {field}{}", self.message), ..self }
+    }
+
+    /// Replaces the whole text, and keeps the kind.
+    pub fn with_message(self, message: String) -> Self {
+        Self { field: None, message, hint: None, ..self }
     }
 
     /// The input cannot be understood.
@@ -124,7 +220,15 @@ impl ControlError {
         Self { is_permanent: true, ..Self::unavailable(message) }
     }
 
-    /// An entity did not respond, or could not read the store.
+    /// An entity was lost before it responded, or had too many requests.
+    pub fn no_response() -> Self {
+        Self::timed_out(
+            "the operation was interrupted, as by the loss of a server or of the store, and may have been carried \
+             out; try again",
+        )
+    }
+
+    /// An entity or the store has given an unusable response.
     pub fn failed() -> Self {
         Self::internal("the operation failed; see the server's log for the reason")
     }
@@ -155,5 +259,57 @@ impl ControlErrorKind {
             io::ErrorKind::PermissionDenied => Self::Forbidden,
             _ => Self::Fault,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use stentor_entity_core::node_model::PubSubError;
+    use stentor_entity_core::stanza::limit;
+
+    use super::*;
+
+    #[test]
+    fn status_says_whether_a_retry_can_succeed() {
+        let check = |error: StanzaError, status: u16, seconds: Option<u64>| {
+            let converted = ControlError::from_stanza_error(&error, "");
+            assert_eq!((converted.http_status(), converted.retry_seconds), (status, seconds), "{error:?}");
+        };
+        check(PubSubError::RateLimited(10, "items", 45).into(), 429, Some(45));
+        for passing in [PubSubError::Busy(1), PubSubError::Backlogged(1, 1)] {
+            check(passing.into(), 503, None);
+        }
+        for lasting in [
+            PubSubError::QuotaExceeded("A node", 1, "affiliations"),
+            PubSubError::TooManySubscriptions("This node", 1),
+            PubSubError::TooManyNodes(1),
+            PubSubError::NotSubscribed,
+            PubSubError::Forbidden,
+        ] {
+            check(lasting.into(), 422, None);
+        }
+        check(limit::full("requests", 1), 503, None);
+        check(limit::quota("members", 1), 422, None);
+        check(PubSubError::NodeNotFound.into(), 404, None);
+        check(PubSubError::Exists.into(), 409, None);
+        let internal = StanzaError::new(StanzaCondition::InternalServerError);
+        check(internal.clone().with_type(StanzaErrorType::Wait), 503, None);
+        check(internal, 500, None);
+    }
+
+    #[test]
+    fn other_process_gets_one_message() {
+        let error = ControlError::not_found("there is no group")
+            .with_hint("see the list")
+            .with_context("nobody moved");
+        assert_eq!(error.message, "nobody moved: there is no group");
+        let serialized =
+            json!({ "kind": "not-found", "message": "nobody moved: there is no group; see the list" });
+        assert_eq!(json!(error), serialized);
+        assert_eq!(
+            serde_json::from_value::<ControlError>(serialized).unwrap().to_string(),
+            error.to_string()
+        );
     }
 }

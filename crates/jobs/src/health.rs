@@ -1,6 +1,8 @@
 //! The health of the server's parts. Each part has a [`HealthCheck`], which returns alerts. `stentor status`, the
 //! console and the metrics show these alerts, and know no part.
 
+use std::fmt;
+
 use futures_util::future::{BoxFuture, join_all};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -35,6 +37,27 @@ pub struct HealthAlert {
     pub is_urgent: bool,
     /// The problem and its remedy.
     pub text: String,
+    /// The command that shows the details or applies the remedy, such as `stentor ldap status`. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+}
+
+impl HealthAlert {
+    /// Adds the command that helps further. The console links to a page instead, so the text does not name it.
+    pub fn with_command(self, command: &str) -> Self {
+        Self { command: Some(command.to_owned()), ..self }
+    }
+}
+
+/// The text with its command, for a terminal.
+impl fmt::Display for HealthAlert {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)?;
+        if let Some(command) = &self.command {
+            write!(f, " Use `{command}`.")?;
+        }
+        Ok(())
+    }
 }
 
 /// The part of the server that needs attention. Later releases add values.
@@ -121,7 +144,7 @@ impl AlertSubject {
 
     /// An alert that can wait.
     pub fn warning(self, text: impl Into<String>) -> HealthAlert {
-        HealthAlert { subject: self, is_urgent: false, text: text.into() }
+        HealthAlert { subject: self, is_urgent: false, text: text.into(), command: None }
     }
 
     /// An alert about something from which users suffer now, or very soon.

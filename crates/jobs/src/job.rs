@@ -140,6 +140,6 @@ impl JobContext {
 
 /// True if this member does the work for an address. A long round checks again between its steps, and a round through
 /// several domains checks for each.
-pub(crate) async fn is_in_charge(runtime_handle: &RuntimeHandle, address: &str) -> bool {
+pub async fn is_in_charge(runtime_handle: &RuntimeHandle, address: &str) -> bool {
     runtime_handle.is_in_charge_of(address).await
 }

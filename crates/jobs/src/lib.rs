@@ -9,7 +9,8 @@
 //!
 //! # Folders
 //!
-//! `retention.rs` removes expired messages, `uploads.rs` expired files, and `trash.rs` deleted accounts.
+//! `retention.rs` removes expired messages, `uploads.rs` expired files, and `trash.rs` deleted accounts. `cleanups.rs`
+//! stores the searches that bans and erasures leave to the background.
 //!
 //! | folder | subject |
 //! |---|---|
@@ -20,17 +21,20 @@
 //! | `providers/` | calls the login providers, and ends the sessions of users who are disabled there (`docs/decisions/0035-login-providers.md`) |
 //! | `providers/ldap/` | synchronises with an LDAP directory |
 //! | `groups/` | reads and changes groups, also for an LDAP directory and an import |
+//! | `people_plan/` | the steps, consequences and guards of each change of the members of groups |
 //! | `webhooks/` | signs and posts the events of the queues that this member owns, and executes the actions and requests of scripts |
 
 pub mod authors;
 pub mod block_lists;
 pub mod bytestreams;
 pub mod certificates;
+pub mod cleanups;
 pub mod comparison;
 mod context;
 pub mod domains;
 mod error;
 mod expiry_time;
+pub mod former_users;
 pub mod groups;
 pub mod health;
 pub mod item_pages;
@@ -38,11 +42,15 @@ mod job;
 pub mod limits;
 pub mod log_pages;
 pub mod members;
+pub mod people_plan;
+mod plural;
 pub mod providers;
 pub mod push;
 pub mod registry;
 pub mod requests;
 mod retention;
+pub mod room_owners;
+pub mod sealing;
 pub mod trash;
 mod uploads;
 pub mod walk;
@@ -51,4 +59,5 @@ pub mod webhooks;
 pub use context::JobContext;
 pub use error::{ControlError, ControlErrorKind, ControlResult, without_final_period};
 pub use expiry_time::{ExpiryTimeKeeper, StoreSharing};
-pub use job::{Job, JobStatus, JobStatuses};
+pub use job::{Job, JobStatus, JobStatuses, is_in_charge};
+pub use plural::plural;

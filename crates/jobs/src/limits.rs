@@ -10,6 +10,16 @@ pub const CONTROL_PAGE_ENTRIES_MAX: usize = 500;
 /// Users whose sessions are read at once for a page.
 pub const LOADED_USERS_PAGE_SIZE: usize = 500;
 
+/// Accounts that one operation asks for their sessions or their presence at the same time. All operations in flight
+/// share the requests that a member can track.
+pub const CONCURRENT_SESSION_REQUESTS_MAX: usize = 32;
+
+/// How long a request for sessions is retried at a member that refuses it, because it handles too many at once.
+pub const BUSY_MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pause before such a retry. The other requests only read memory.
+pub const BUSY_MEMBER_RETRY_DELAY: Duration = Duration::from_millis(20);
+
 /// Bytes of a group's id, of its name, and of the name of a member.
 pub const GROUP_NAME_BYTES_MAX: usize = 256;
 
@@ -86,6 +96,20 @@ pub const RECHECK_FAILURES_MAX: usize = 32;
 
 /// If a service rejects at least this many people in a round, and accepts none, nobody is disabled.
 pub const ALL_DISABLED_MIN: usize = 10;
+
+/// Accounts that one operation changes or reads at a time. Their writes share commits.
+pub const CONCURRENT_ACCOUNT_CHANGES_MAX: usize = 32;
+
+/// How long an operation waits until an account has learnt of a restricted group. After that, it fails. The change
+/// may be queued behind those of thousands of other accounts.
+pub const RESTRICTION_UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The polling interval while an account has not learnt of a change of its groups.
+pub(crate) const GROUP_UPDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The people that a list of people can disable unquestioned, whatever their share. In a small domain, a few people are a
+/// large share.
+pub(crate) const ORDINARY_LEAVERS_MIN: usize = 10;
 
 /// Accounts or rooms that a walk through all of them has in flight at a time.
 pub const WALK_PAGE_SIZE: usize = 100;
@@ -165,7 +189,7 @@ pub(crate) const BLOCK_LIST_RETRY_DELAY: Duration = Duration::from_secs(60);
 pub(crate) const BLOCK_LIST_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time between two comparisons with the other members. A reload starts one at once.
-pub(crate) const MEMBER_COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const MEMBER_COMPARISON_INTERVAL: Duration = Duration::from_secs(6);
 
 /// The offset between two members' clocks that gets no alert. Synchronised clocks are far closer, and the codes of a
 /// second factor change every 30 seconds.

@@ -1,19 +1,24 @@
 //! Requests between members of a cluster on behalf of an operator, as JSON.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{ClusterMember, ClusterMemberId, CommandReply, EntityCommand, EntityKey};
+use stentor_engine::{ClusterMember, ClusterMemberId, CommandReply, EntityCommand, EntityKey, SessionInfo};
 use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::ClusterHandle;
+use stentor_store::AccountChangePage;
 use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::comparison::ComparisonRequest;
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_USERS_PAGE_SIZE};
+use crate::limits::{
+    BUSY_MEMBER_RETRY_DELAY, BUSY_MEMBER_TIMEOUT, CONCURRENT_SESSION_REQUESTS_MAX, CONTROL_PAGE_ENTRIES_MAX,
+    LOADED_USERS_PAGE_SIZE,
+};
 use crate::{ControlError, ControlResult, JobContext};
 
 /// A request to another member. A member of an older version does not respond to one that it does not know.
@@ -25,6 +30,10 @@ pub enum ClusterMemberAdminRequest {
     Loaded { after: Option<String>, limit: usize },
     /// Requests the number of sessions of each account; the response is a list of numbers and nulls.
     Sessions { accounts: Vec<String> },
+    /// Requests those of these accounts that are loaded; the response is a list of addresses.
+    LoadedAmong { accounts: Vec<String> },
+    /// See [`account_changes`].
+    AccountChanges { from: u64 },
     /// Makes the member apply the changes of domains.
     Domains,
     /// Requests the member's part of the overview.
@@ -35,6 +44,8 @@ pub enum ClusterMemberAdminRequest {
     Certificates,
     /// Requests the member's time and shared settings.
     Compare(ComparisonRequest),
+    /// Makes the member look for new clean-ups.
+    Cleanups,
 }
 
 impl ClusterMemberAdminRequest {
@@ -63,10 +74,26 @@ impl JobContext {
             ClusterMemberAdminRequest::Sessions { accounts } => {
                 let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
-                serde_json::to_vec(&count_local_sessions(administration, &accounts.unwrap_or_default()).await)
+                let accounts = accounts.unwrap_or_default();
+                let candidates = administration.possibly_online_among(&accounts).await;
+                let sessions = request_sessions(administration, &accounts, &candidates).await;
+                serde_json::to_vec(&Vec::from_iter(sessions.iter().map(|list| list.as_ref().map(Vec::len))))
+            }
+            ClusterMemberAdminRequest::LoadedAmong { accounts } => {
+                let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+                let accounts: Vec<_> = accounts.filter_map(|jid| BareJid::parse(jid).ok()).collect();
+                let loaded = administration.loaded_among(&accounts).await;
+                serde_json::to_vec(&loaded.iter().map(BareJid::as_str).collect::<Vec<_>>())
+            }
+            ClusterMemberAdminRequest::AccountChanges { from } => {
+                serde_json::to_vec(&account_changes(administration, None, from).await)
             }
             ClusterMemberAdminRequest::Compare(request) => {
                 serde_json::to_vec(&self.comparison.respond(&request))
+            }
+            ClusterMemberAdminRequest::Cleanups => {
+                self.cleanup_added.notify_one();
+                serde_json::to_vec(&())
             }
             ClusterMemberAdminRequest::Report => serde_json::to_vec(&report.await),
             ClusterMemberAdminRequest::Domains => return self.catalog_sync.handle_sync_request().await,
@@ -120,45 +147,100 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
     Err(silent)
 }
 
-/// The number of sessions of each account. `None` if its member does not respond. Each member gets a request only for
-/// its own accounts, and no account is loaded.
-pub async fn count_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
+/// The sessions of each of at most [`CONTROL_PAGE_ENTRIES_MAX`] different accounts. `None` if its member does not
+/// respond. It reads no row, and loads an account only if its slot is moving.
+pub async fn sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<Vec<SessionInfo>>> {
     let shares = runtime_handle.group_by_remote_member(accounts).await;
-    let request = |accounts: &[BareJid]| {
-        ClusterMemberAdminRequest::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }
-            .encode()
-    };
-    let requests = shares.iter().map(|(member, accounts)| (*member, request(accounts))).collect();
-    let (local, responses) =
-        tokio::join!(count_local_sessions(runtime_handle, accounts), runtime_handle.request_each(requests));
-    let mut remote = BTreeMap::new();
-    for (accounts, response) in shares.values().zip(responses) {
-        let counts: Option<Vec<Option<u64>>> =
-            response.and_then(|response| serde_json::from_slice(&response).ok());
-        let counts = counts.into_iter().flatten().chain(std::iter::repeat(None));
-        remote.extend(accounts.iter().zip(counts));
+    let remote: BTreeSet<&BareJid> = shares.values().flatten().collect();
+    let local: Vec<BareJid> = accounts.iter().filter(|account| !remote.contains(account)).cloned().collect();
+    let requests = shares.iter().map(|(member, share)| count_sessions_at(runtime_handle, *member, share));
+    let (mut candidates, counts) =
+        tokio::join!(runtime_handle.possibly_online_among(&local), join_all(requests));
+    let mut unknown = Vec::new();
+    for (share, counts) in shares.values().zip(counts) {
+        for (index, account) in share.iter().enumerate() {
+            match counts.get(index).copied().flatten() {
+                None => unknown.push(account),
+                Some(0) => {}
+                Some(_) => {
+                    candidates.insert(account.clone());
+                }
+            }
+        }
     }
-    accounts.iter().zip(local).map(|(account, local)| remote.get(account).copied().unwrap_or(local)).collect()
+    let mut sessions = request_sessions(runtime_handle, accounts, &candidates).await;
+    for (account, own) in accounts.iter().zip(&mut sessions) {
+        if unknown.contains(&account) {
+            *own = None;
+        }
+    }
+    sessions
 }
 
-/// The number of sessions of each account at this member. An account that is not loaded has none.
-async fn count_local_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
-    let loaded = runtime_handle.loaded_among(accounts).await;
-    let mut counts = Vec::with_capacity(accounts.len());
-    for account in accounts {
-        let reply = match loaded.contains(account) {
-            true => {
-                runtime_handle.request(EntityKey::User(account.clone()), EntityCommand::ListSessions).await
-            }
-            false => Some(CommandReply::NotFound),
-        };
-        counts.push(match reply {
-            Some(CommandReply::Sessions(sessions)) => Some(sessions.len() as u64),
-            Some(CommandReply::NotFound) => Some(0),
-            _ => None,
-        });
+/// The number of sessions of each of these accounts of another member. Empty if it does not respond.
+async fn count_sessions_at(
+    runtime_handle: &RuntimeHandle,
+    member: ClusterMemberId,
+    accounts: &[BareJid],
+) -> Vec<Option<u64>> {
+    let accounts = accounts.iter().map(BareJid::to_string).collect();
+    let request = ClusterMemberAdminRequest::Sessions { accounts }.encode();
+    let end = Instant::now() + BUSY_MEMBER_TIMEOUT;
+    while Instant::now() < end {
+        let mut responses = runtime_handle.request_each(vec![(member, request.clone())]).await;
+        if let Some(response) = responses.pop().flatten() {
+            return serde_json::from_slice(&response).unwrap_or_default();
+        }
+        sleep_until(Instant::now() + BUSY_MEMBER_RETRY_DELAY).await;
     }
-    counts
+    Vec::new()
+}
+
+/// The sessions of each account. Only the `candidates` are asked, and the others have none. `None` if one does not
+/// respond.
+async fn request_sessions(
+    runtime_handle: &RuntimeHandle,
+    accounts: &[BareJid],
+    candidates: &BTreeSet<BareJid>,
+) -> Vec<Option<Vec<SessionInfo>>> {
+    let mut sessions = Vec::with_capacity(accounts.len());
+    for batch in accounts.chunks(CONCURRENT_SESSION_REQUESTS_MAX) {
+        let requests = batch.iter().map(|account| async move {
+            if !candidates.contains(account) {
+                return Some(Vec::new());
+            }
+            match runtime_handle
+                .request(EntityKey::User(account.clone()), EntityCommand::ListSessions)
+                .await?
+            {
+                CommandReply::Sessions(sessions) => Some(sessions),
+                CommandReply::NotFound => Some(Vec::new()),
+                _ => None,
+            }
+        });
+        sessions.extend(join_all(requests).await);
+    }
+    sessions
+}
+
+/// Those of at most [`CONTROL_PAGE_ENTRIES_MAX`] accounts that their members have loaded. They include all accounts of a
+/// member that does not respond.
+pub async fn loaded_among(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> BTreeSet<BareJid> {
+    let shares = runtime_handle.group_by_remote_member(accounts).await;
+    let request = |accounts: &[BareJid]| {
+        let accounts = accounts.iter().map(BareJid::to_string).collect();
+        ClusterMemberAdminRequest::LoadedAmong { accounts }.encode()
+    };
+    let requests = shares.iter().map(|(member, accounts)| (*member, request(accounts))).collect();
+    let (mut loaded, responses) =
+        tokio::join!(runtime_handle.loaded_among(accounts), runtime_handle.request_each(requests));
+    for (accounts, response) in shares.into_values().zip(responses) {
+        match response.and_then(|response| serde_json::from_slice::<Vec<String>>(&response).ok()) {
+            Some(remote) => loaded.extend(remote.iter().filter_map(|user| BareJid::parse(user).ok())),
+            None => loaded.extend(accounts),
+        }
+    }
+    loaded
 }
 
 /// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most
@@ -185,4 +267,19 @@ pub async fn loaded(
         users.extend(remote.iter().filter_map(|user| BareJid::parse(user).ok()));
     }
     Ok(users.into_iter().take(limit).collect())
+}
+
+/// The next [`CONTROL_PAGE_ENTRIES_MAX`] changes of accounts at another member, or with `None` at this one. See
+/// [`stentor_store::Store::account_changes`]. Returns `None` if the member does not respond.
+pub async fn account_changes(
+    runtime_handle: &RuntimeHandle,
+    member: Option<ClusterMemberId>,
+    from: u64,
+) -> Option<AccountChangePage> {
+    let Some(member) = member else {
+        return Some(runtime_handle.store().account_changes(from, CONTROL_PAGE_ENTRIES_MAX));
+    };
+    let request = ClusterMemberAdminRequest::AccountChanges { from }.encode();
+    let response = runtime_handle.request_each(vec![(member, request)]).await.pop()??;
+    serde_json::from_slice(&response).ok()
 }

@@ -113,11 +113,10 @@ impl PushApps {
                 .collect();
             if !outages.is_empty() {
                 let text = format!(
-                    "The notifications of the push app {name} are not accepted by {}. Run \
-                     `stentor push test` to try again.",
+                    "The notifications of the push app {name} are not accepted by {}. Send a test to try again.",
                     summarize_names(&outages)
                 );
-                alerts.push(AlertSubject::Push.urgent(text));
+                alerts.push(AlertSubject::Push.urgent(text).with_command("stentor push test"));
             }
         }
         alerts

@@ -1,14 +1,22 @@
 //! Reads and writes the records of administration. Reads go straight to the store, so they see every member's changes
 //! at once, and do not wait for a takeover.
 
+use data_encoding::HEXLOWER;
 use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::registry::{self, RECORDS, RegistryRequest};
+use stentor_runtime::RuntimeHandle;
 
 use crate::{ControlError, ControlResult, JobContext};
 
 /// The version of the records and of the audit log's entries.
 pub const VERSION: u8 = 1;
+
+/// An address or a domain as part of a record's name. The text itself may be too long for that.
+pub fn short_digest(text: &str) -> String {
+    format!("{:.20}", HEXLOWER.encode(&Sha256::digest(text)))
+}
 
 /// Decodes a stored value. `None`, with a line in the log, if it is damaged or has a newer version.
 pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
@@ -25,17 +33,26 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     decoded
 }
 
+/// Implements [`JobContext::read`], also for a login, which has no context.
+pub(crate) async fn read_store(
+    runtime_handle: &RuntimeHandle,
+    owner: EntityKey,
+    queries: Vec<StoreQuery>,
+) -> ControlResult<Vec<QueryResult>> {
+    let results = runtime_handle.read(owner, queries).await;
+    if results.is_empty() || results.iter().any(|result| matches!(result, QueryResult::Failed(_))) {
+        return Err(ControlError::unavailable("the store did not respond; try again"));
+    }
+    Ok(results)
+}
+
 impl JobContext {
     /// Runs store queries about an entity. None of the returned results is [`QueryResult::Failed`].
     ///
     /// # Errors
     /// The store has not responded.
     pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> ControlResult<Vec<QueryResult>> {
-        let results = self.administration.read(owner, queries).await;
-        if results.is_empty() || results.iter().any(|result| matches!(result, QueryResult::Failed(_))) {
-            return Err(ControlError::unavailable("the store did not respond; try again"));
-        }
-        Ok(results)
+        read_store(&self.administration, owner, queries).await
     }
 
     /// A record of the registry.

@@ -3,9 +3,9 @@
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_entity_core::protocol::{InternalRequest, IqPayload};
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition};
 
-use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
+use crate::{ControlError, ControlResult, JobContext};
 
 impl JobContext {
     /// Sends a command to an account.
@@ -64,29 +64,26 @@ impl JobContext {
         if response.iq_type() != IqType::Error {
             return Ok(response.payload());
         }
-        let refusal =
-            response.child("error", ns::CLIENT).and_then(|element| StanzaError::parse(element.root()));
-        let condition = refusal.as_ref().map(|refusal| refusal.condition);
-        let kind = match condition {
-            Some(StanzaCondition::ItemNotFound) if !is_account => return Err(missing(&key)),
-            Some(StanzaCondition::ItemNotFound) => ControlErrorKind::NotFound,
-            Some(StanzaCondition::Conflict) if is_account => ControlErrorKind::Conflict,
-            _ => ControlErrorKind::Refused,
-        };
+        let refusal = response.error().ok_or_else(ControlError::failed)?;
         let shows_text = is_account
-            || matches!(condition, Some(StanzaCondition::NotAcceptable | StanzaCondition::Conflict));
-        let text = if shows_text { refusal.and_then(|refusal| refusal.text) } else { None };
-        let default_text = || {
-            format!("{address} refused the request: {}", condition.map_or("nothing", StanzaCondition::name))
+            || matches!(refusal.condition, StanzaCondition::NotAcceptable | StanzaCondition::Conflict);
+        let text = match &refusal.text {
+            Some(text) if shows_text => text.clone(),
+            _ => format!("{address} refused the request: {}", refusal.condition.name()),
         };
-        Err(ControlError::new(kind, text.unwrap_or_else(default_text)))
+        Err(match refusal.condition {
+            StanzaCondition::ItemNotFound if !is_account => missing(&key),
+            // For a room, this does not mean that it exists, but that a rule forbids the change.
+            StanzaCondition::Conflict if !is_account => ControlError::refused(text),
+            _ => ControlError::from_stanza_error(&refusal, text),
+        })
     }
 }
 
 /// Turns an entity's reply into a result.
 pub fn check_reply(key: &EntityKey, reply: Option<CommandReply>) -> ControlResult<CommandReply> {
     match reply {
-        None | Some(CommandReply::Failed) => Err(ControlError::failed()),
+        None | Some(CommandReply::Failed) => Err(ControlError::no_response()),
         Some(CommandReply::NotFound) => Err(missing(key)),
         Some(CommandReply::Exists) => Err(ControlError::conflict(match key {
             EntityKey::User(jid) => format!(

@@ -6,10 +6,8 @@
 
 use std::time::Duration;
 
-use data_encoding::HEXLOWER;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::{DISABLED, DisabledRecord, PendingDeletion};
@@ -19,7 +17,7 @@ use stentor_xmpp::BareJid;
 
 use crate::job::Job;
 use crate::limits::{CONCURRENT_TRASH_ERASURES_MAX, TRASH_INTERVAL};
-use crate::registry::{VERSION, decode};
+use crate::registry::{VERSION, decode, short_digest};
 use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
 
 /// A deleted account in the registry.
@@ -61,11 +59,6 @@ impl TrashEntry {
         let domain = self.jid.split_once('@').map_or("", |(_, domain)| domain);
         [None, Some(domain)].map(|scope| format!("{} {}", list_name(scope), self.position()))
     }
-}
-
-/// An address or a domain as part of a record's name. The text itself may be too long for that.
-fn short_digest(text: &str) -> String {
-    format!("{:.20}", HEXLOWER.encode(&Sha256::digest(text)))
 }
 
 fn list_name(domain: Option<&str>) -> String {

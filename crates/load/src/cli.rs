@@ -151,8 +151,8 @@ pub(crate) enum ScenarioCommand {
     },
     /// Clients chat in rooms (XEP-0045)
     ///
-    /// Each client is in one room, and writes again and again. An operation is a message delivered to an occupant.
-    /// The sender also counts as one.
+    /// Each client is in one room, and writes again and again, unless --senders leaves it out. An operation is a
+    /// message delivered to an occupant. The sender also counts as one.
     Rooms(rooms::RoomLoadArgs),
     /// One client enters and leaves a room again and again, while all others are in it
     ///

@@ -25,7 +25,7 @@ pub(crate) struct ProgressLine<'a> {
 impl<'a> ProgressLine<'a> {
     pub(crate) fn new(run: &'a LoadRun) -> Self {
         let is_terminal = std::io::stderr().is_terminal();
-        let mut ticks = tokio::time::interval(Duration::from_secs(1));
+        let mut ticks = tokio::time::interval(run.progress_interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         Self { run, is_terminal, ticks, started: Instant::now(), work_began: None, last: None }
     }

@@ -32,6 +32,8 @@ pub(crate) struct LoadRun {
     /// The work also waits for a line on standard input.
     starts_on_input: bool,
     pub(crate) is_quiet: bool,
+    /// The time between two progress lines. It is not zero.
+    pub(crate) progress_interval: Duration,
     /// The number of operations, or the duration of the work.
     pub(crate) quota: WorkQuota,
 }
@@ -63,6 +65,7 @@ impl LoadRun {
             warmup_idle: options.settle.0,
             starts_on_input: options.start_on_input,
             is_quiet: options.quiet,
+            progress_interval: Duration::from_millis(options.progress_interval),
             quota: options.quota(),
         })
     }

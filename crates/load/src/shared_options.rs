@@ -96,6 +96,10 @@ pub(crate) struct CommonArgs {
     /// Print no progress line
     #[arg(long)]
     pub(crate) quiet: bool,
+    /// Time between two progress lines
+    #[arg(long, default_value_t = 1000, value_name = "MILLISECONDS")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=60_000))]
+    pub(crate) progress_interval: u64,
 }
 
 /// A number of seconds.

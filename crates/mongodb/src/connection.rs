@@ -29,7 +29,7 @@ pub(crate) struct MongoConnection {
     /// The database's time of the last commit or routing table that this server has seen.
     newest: Mutex<Timestamp>,
     is_open: AtomicBool,
-    pub(crate) outage: OutageLogger,
+    pub(crate) outage: Arc<OutageLogger>,
     /// Counts the commands of lanes and readers.
     pub(crate) statements: Arc<AtomicU64>,
 }
@@ -97,7 +97,7 @@ impl MongoConnection {
             watching: Once::new(),
             newest: Mutex::new(Timestamp { time: 0, increment: 1 }),
             is_open: AtomicBool::new(false),
-            outage: OutageLogger::default(),
+            outage: Arc::default(),
             statements: Arc::default(),
         };
         MongoRetry::new(&connection, config.retry_timeout)

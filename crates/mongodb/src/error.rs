@@ -143,6 +143,7 @@ impl<'a> MongoRetry<'a> {
 
     /// Records that an attempt has succeeded. If that took long, an outage has ended.
     pub(crate) fn succeeded(self) {
+        self.connection.outage.record_response();
         if self.started_at.elapsed() >= OUTAGE_TIME_MIN {
             self.connection.outage.record_success();
         }

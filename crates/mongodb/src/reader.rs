@@ -17,7 +17,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use stentor_engine::{EntityKey, LOG, LogId, LogRow, OPEN_RECORD, QueryResult, StoreQuery, StoredRecord};
 use stentor_store::rules::open_runs;
-use stentor_store::{IndexEntry, MemoryStore, OwnedRow, OwnerList, ReadStrategy, StoreError, StoreReader};
+use stentor_store::{
+    IndexEntry, MemoryStore, OutageLogger, OwnedRow, OwnerList, ReadStrategy, StoreError, StoreReader,
+};
 
 pub(crate) struct MongoReader(pub(crate) Arc<MongoContext>);
 
@@ -172,6 +174,10 @@ impl StoreReader for MongoReader {
             readers: self.0.config.readers.unwrap_or_else(|| ReadStrategy::default().readers),
             is_batched: true,
         }
+    }
+
+    fn outage(&self) -> Arc<OutageLogger> {
+        Arc::clone(&self.0.connection.outage)
     }
 
     fn statements(&self) -> Arc<AtomicU64> {

@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
+use stentor_inbound::{ConnectionLimiter, ConnectionLimits};
 use stentor_runtime::{ConnectionPlacement, LogThrottle, Runtime};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -35,6 +36,8 @@ pub(crate) struct ConnectionAcceptor<'l> {
     listener: &'l TcpListener,
     balancers: &'l [TrustedProxy],
     headers: FuturesUnordered<BoxFuture<'static, ProxyHeaderResult>>,
+    /// The connections in `headers`.
+    pending: ConnectionLimiter,
     accept_error_log: LogThrottle,
     bad_header_log: LogThrottle,
     unexpected_header_log: Arc<Mutex<LogThrottle>>,
@@ -47,6 +50,7 @@ impl<'l> ConnectionAcceptor<'l> {
             listener,
             balancers,
             headers: FuturesUnordered::new(),
+            pending: ConnectionLimiter::default(),
             accept_error_log: LogThrottle::default(),
             bad_header_log: LogThrottle::default(),
             unexpected_header_log: Arc::default(),
@@ -56,11 +60,10 @@ impl<'l> ConnectionAcceptor<'l> {
     /// Waits for the next connection. Pauses while no file descriptor is free. Open connections are not affected.
     pub(crate) async fn accept(&mut self) -> AcceptedConnection {
         loop {
-            let has_room = self.headers.len() < PENDING_PROXY_HEADERS_MAX;
             let connection = tokio::select! {
                 biased;
                 Some(header) = self.headers.next() => self.on_proxy_header(header),
-                accepted = self.listener.accept(), if has_room => match accepted {
+                accepted = self.listener.accept() => match accepted {
                     Ok((socket, peer)) => self.on_accepted(socket, peer.ip().to_canonical()),
                     Err(error) => {
                         self.pause(&error).await;
@@ -79,8 +82,11 @@ impl<'l> ConnectionAcceptor<'l> {
         if !TrustedProxy::is_trusted(self.balancers, peer) {
             return Some(AcceptedConnection { socket, peer, address: peer });
         }
+        let permit = self.pending.admit(peer, ConnectionLimits::total(PENDING_PROXY_HEADERS_MAX))?;
         self.headers.push(Box::pin(async move {
-            let client = proxy_protocol::client(&mut socket, peer).await;
+            let header = permit.eviction().clone().or_run(proxy_protocol::client(&mut socket, peer));
+            let client = header.await.unwrap_or(Ok(None));
+            drop(permit);
             (peer, client.map(|client| client.map(|address| AcceptedConnection { socket, peer, address })))
         }));
         None

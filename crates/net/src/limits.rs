@@ -83,6 +83,9 @@ pub const BUSY_ATTACH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Addresses that are remembered for each kind of count. Beyond that, the older half is forgotten. The addresses from
 /// which accounts have authenticated get room for two for each possible stream, if that is more.
 pub const ADDRESSES_MAX: usize = 100_000;
+/// Connections of other servers, or of components, that have proved no domain yet. Further ones evict the oldest, so
+/// that they cannot use up the file descriptors that clients need.
+pub const UNAUTHENTICATED_PEERS_MAX: usize = 4_096;
 /// Connections that wait to be accepted. All clients of a dead member return at once. Linux allows no more than
 /// `net.core.somaxconn`, so that is the setting for it.
 pub const BACKLOG: i32 = 65_535;
@@ -91,7 +94,7 @@ pub const BACKLOG: i32 = 65_535;
 pub const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bytes of a PROXY header. Most have less than 100. Cloud services add fields of some hundred.
 pub const PROXY_HEADER_BYTES_MAX: usize = 4 * 1024;
-/// Connections of one port that wait for their PROXY header. Further ones wait to be accepted.
+/// Connections of one port that wait for their PROXY header. Further ones evict the oldest.
 pub const PENDING_PROXY_HEADERS_MAX: usize = 4_096;
 /// How long to wait for the first bytes of a connection, to see whether they are an unexpected PROXY header. All peers
 /// send first, so none is delayed.
@@ -104,6 +107,8 @@ pub const PIPE_BYTES: usize = 16 * 1024;
 pub const HTTP_HEADERS_MAX: usize = 64;
 /// HTTP connections of one address for files and pages. A browser opens six, and an office can share one address.
 pub const HTTP_ADDRESS_MAX: usize = 256;
+/// The time without a byte after which an HTTP connection can be evicted for a new one. A transfer has shorter gaps.
+pub const HTTP_SILENCE_MIN: Duration = Duration::from_millis(500);
 /// Connections for BOSH that each open stream adds to the limit for HTTP connections. A client has one request that
 /// waits, and one with its stanzas (XEP-0124 11).
 pub const BOSH_CONNECTIONS_PER_STREAM: usize = 2;

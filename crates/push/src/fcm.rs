@@ -149,9 +149,10 @@ fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     let as_text = |value: Value| if value.is_string() { value } else { value.to_string().into() };
     let data: Map<_, _> =
         data(notification).into_iter().map(|(name, value)| (name, as_text(value))).collect();
+    // Without `notification_count`, because launchers add up the counts of all notifications in the tray.
     let shown = title(notification).zip(alert(device, notification)).map(|(title, text)| {
         json!({
-            "title": title, "body": text, "tag": notification.id, "notification_count": notification.message_count,
+            "title": title, "body": text, "tag": notification.id,
             "sound": device.get("sound"), "click_action": device.get("click_action"),
         })
     });
@@ -162,4 +163,23 @@ fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     let token = device.get("device_id");
     let fid = if token.is_none() { device.get("fid") } else { None };
     json!({ "message": { "token": token, "fid": fid, "data": data, "android": android, "apns": iphone } })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unread_count_is_only_data_on_android() {
+        let notification = PushNotification {
+            kind: "message".into(),
+            title: Some("Romeo".into()),
+            message_count: Some(5),
+            ..PushNotification::default()
+        };
+        let sent = &message(&PushDevice::default(), &notification)["message"];
+        assert_eq!(sent["data"]["message-count"], "5");
+        let shown = &sent["android"]["notification"];
+        assert_eq!([&shown["title"], &shown["notification_count"]], [&json!("Romeo"), &Value::Null]);
+    }
 }

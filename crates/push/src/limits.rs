@@ -22,7 +22,7 @@ pub(crate) const ORIGINS_MAX: usize = 1_000;
 pub(crate) const OUTAGE_FAILURES_MIN: usize = 3;
 /// How long an outage is reported after its last failed call. Retries are never further apart.
 pub(crate) const OUTAGE_TTL: Duration = Duration::from_secs(2 * 3_600);
-/// The pause after the status 429 without `Retry-After`. Google asks for a minute.
+/// The pause after a throttled call without `Retry-After`. Google asks for a minute.
 pub(crate) const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(60);
 /// Bytes of a device's token or URL.
 pub(crate) const DEVICE_ID_BYTES_MAX: usize = 1_000;

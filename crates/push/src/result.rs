@@ -45,7 +45,8 @@ impl PushCallResult {
         let verdict = verdict.unwrap_or_else(|| match status.as_u16() {
             200..300 => PushVerdict::Accepted,
             413 => PushVerdict::MessageRejected,
-            429 => later(RATE_LIMIT_PAUSE),
+            // Microsoft's service, which Edge uses for Web Push, throttles with 406.
+            406 | 429 => later(RATE_LIMIT_PAUSE),
             408 | 500.. => later(Duration::ZERO),
             _ => PushVerdict::Misconfigured,
         });
@@ -132,6 +133,7 @@ mod tests {
             (413, MessageRejected),
             (403, DeviceRejected),
             (404, Gone),
+            (406, Later(60_000)),
             (410, Gone),
             (502, Later(0)),
         ] {

@@ -101,7 +101,7 @@ pub(crate) fn check_device(device: &PushDevice, policy: DestinationPolicy) -> Re
 pub(crate) fn verdict(status: u16) -> Option<PushVerdict> {
     match status {
         404 | 410 => Some(PushVerdict::Gone),
-        408 | 413 | 429 => None,
+        406 | 408 | 413 | 429 => None,
         300..500 => Some(PushVerdict::DeviceRejected),
         _ => None,
     }

@@ -14,7 +14,7 @@
 //! | `room/members/` | one record for each person: the affiliation, the nickname and the state of delivery |
 //! | `room/messages/` | the log, history and archive, private messages, invitations, moderation |
 //! | `room/readers/` | the accounts and servers that read the log, and how they catch up |
-//! | `room/rights/` | access, participants, changes of affiliations, roles, voice, registration, notices to absent members |
+//! | `room/rights/` | access, participants, changes of affiliations, roles, voice, mutes, registration, notices to absent members |
 //! | `listeners/` | The listeners, which work as those of accounts do: the room's listing, groups, reports, scripts, mentions and avatar. |
 //! | `listeners/subscriptions/` | when subscriptions begin and end, and what their accounts are sent (`docs/decisions/0042-subscribers.md`) |
 //! | `listeners/webhooks/` | the room's events |

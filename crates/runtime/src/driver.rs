@@ -1,8 +1,9 @@
 //! Executes the decisions of `stentor_cluster::arbiter` in the server: with actors, their mailboxes and gates, and
 //! the threads of the store.
 
-use crate::entity_actor::{DropEntity, EntityActor, EntityEnvelope};
-use crate::local::{EntityHandle, LocalArbiter, SessionMessage, now, post, post_entity};
+use crate::entities::EntityHandle;
+use crate::entity_actor::EntityActor;
+use crate::local::{LocalArbiter, SessionMessage, now, post};
 use crate::metrics::RuntimeCounter;
 use crate::requester::{ResponseSender, RuntimeRequests};
 use crate::router::{RouterBatch, RouterMessage};
@@ -19,10 +20,11 @@ use stentor_cluster::arbiter::{
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
     AbuseReport, ClusterMemberId, CommandReply, CommitOffer, DecodeError, EntityCommand, EntityEvent,
-    EntityKey, Epoch, MailboxGate, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery,
-    SupervisorMessage, ToSession, UnreadableValue, WriteSet,
+    EntityKey, Epoch, ForwardedStanza, FromSession, MailboxGate, Password, PeerCommand, RequestId,
+    SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, UnreadableValue, WriteSet,
 };
-use stentor_xmpp::Jid;
+use stentor_entity_core::delivery::audience;
+use stentor_xmpp::{Jid, Stanza};
 
 impl LocalArbiter {
     fn count_event(&self, event: &EntityEvent) {
@@ -65,7 +67,7 @@ impl ArbiterDriver for LocalArbiter {
     fn try_deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) -> MailboxResult {
         // By reference, because a copy of an address costs two allocations.
         let handle = self.entities.get(key);
-        let Some(handle) = handle.filter(|handle| handle.epoch == epoch && handle.address.connected()) else {
+        let Some(handle) = handle.filter(|handle| handle.epoch == epoch && handle.is_running()) else {
             return MailboxResult::NotLoaded(event);
         };
         let Some(event) = injected_bugs::corrupt_event(event) else { return MailboxResult::Accepted };
@@ -73,42 +75,55 @@ impl ArbiterDriver for LocalArbiter {
         // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
         // by the backlog.
         let is_of_client = matches!((key, &event), (EntityKey::User(_), EntityEvent::Session(..)));
-        match handle.gate.admit(event.is_gated() && !is_of_client) {
-            Ok(is_counted) => {
-                post_entity(
-                    &handle.address,
-                    EntityEnvelope::new(SupervisorMessage::Event(event, is_counted)),
-                );
-                MailboxResult::Accepted
+        let is_counted = match handle.gate.admit(event.is_gated() && !is_of_client) {
+            Ok(is_counted) => is_counted,
+            Err(why) => return MailboxResult::Rejected(why, event),
+        };
+        let audience = match (key, &event) {
+            (EntityKey::User(_), EntityEvent::Relay(stanza)) if audience::is_delivery(stanza) => {
+                self.pacer.queue.audience_to_wait_for(stanza)
             }
-            Err(why) => MailboxResult::Rejected(why, event),
+            _ => None,
+        };
+        if let EntityEvent::Relay(stanza) | EntityEvent::Forward(ForwardedStanza { stanza, .. }) = &event {
+            self.pacer.record_stanza(stanza);
         }
+        // Deliveries cause these. If they took further ones along, a flood would keep itself going.
+        let is_receipt = matches!(
+            event,
+            EntityEvent::Session(_, FromSession::Acknowledged { .. } | FromSession::Flushed { .. })
+        );
+        let message = SupervisorMessage::Event(event, is_counted);
+        match audience {
+            Some(audience) => {
+                self.pacer.queue.push(audience, handle, message);
+                self.pacer.start();
+            }
+            None if is_receipt => handle.post_ahead(message),
+            None => handle.post(message),
+        }
+        MailboxResult::Accepted
     }
 
     fn post(&mut self, key: &EntityKey, epoch: Epoch, message: SupervisorMessage) {
         if let Some(handle) = self.entities.get(key).filter(|handle| handle.epoch == epoch) {
-            post_entity(&handle.address, EntityEnvelope::new(message));
+            handle.post(message);
         }
     }
 
     fn load(&mut self, key: &EntityKey, epoch: Epoch) {
         let gate = Arc::new(MailboxGate::new(ENTITY_EVENTS_MAX));
         let address = EntityActor::spawn(key.clone(), epoch, Arc::clone(&self.shared), Arc::clone(&gate));
-        self.entities.insert(key.clone(), EntityHandle { address, gate, epoch });
+        self.entities.insert(key.clone(), EntityHandle::new(address, gate, epoch));
     }
 
     fn notify_entities(&mut self, mut notification_for: impl FnMut(&EntityKey) -> Option<ToEntity>) {
         for (key, handle) in self.entities.iter() {
             match notification_for(key) {
                 Some(ToEntity::Event(event)) => {
-                    post_entity(
-                        &handle.address,
-                        EntityEnvelope::new(SupervisorMessage::Event(event, handle.gate.enter().is_ok())),
-                    );
+                    handle.post(SupervisorMessage::Event(event, handle.gate.enter().is_ok()));
                 }
-                Some(ToEntity::Retire) => {
-                    post_entity(&handle.address, EntityEnvelope::new(SupervisorMessage::Retire))
-                }
+                Some(ToEntity::Retire) => handle.post(SupervisorMessage::Retire),
                 None => {}
             }
         }
@@ -118,7 +133,7 @@ impl ArbiterDriver for LocalArbiter {
         self.entities.retain(|key, handle| {
             let is_lost = slots.contains(&key.slot());
             if is_lost {
-                post_entity(&handle.address, DropEntity);
+                handle.drop_entity();
             }
             !is_lost
         });
@@ -185,6 +200,14 @@ impl ArbiterDriver for LocalArbiter {
 
     fn set_timer(&mut self, milliseconds: u64, timer: arbiter::ArbiterTimer) {
         self.timers.insert(Duration::from_millis(milliseconds), TimerTarget::Arbiter(timer));
+    }
+
+    fn schedule_broadcasts(&mut self) {
+        self.pacer.start();
+    }
+
+    fn is_broadcast_paused(&self, stanza: &Stanza) -> bool {
+        self.shared.congestion.is_paused(stanza)
     }
 
     fn derive_keys(&mut self, owner: &EntityKey, epoch: Epoch, token: u64, password: Password) {

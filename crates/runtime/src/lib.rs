@@ -8,6 +8,8 @@
 //! The mailboxes of actix have no limit, so there is a [`stentor_engine::MailboxGate`] in front of each. Only [`local`]
 //! decides what happens to refused events. A panic in an entity ends that entity, and not its arbiter.
 //!
+//! Deliveries to many wait in front of their mailboxes, so that chats pass them ([`pacing`]).
+//!
 //! `driver.rs` executes the decisions of an arbiter. A connection from another member must prove its name with a
 //! certificate from the cluster's authority. A start and a takeover load only the entities that have work to do
 //! (`preload.rs`).
@@ -35,8 +37,10 @@ mod members;
 mod memory;
 mod metrics;
 mod names;
+mod pacing;
 mod passwords;
 mod placement;
+mod precise_sleep;
 mod preload;
 mod removals;
 mod request_relay;
@@ -45,6 +49,7 @@ mod router;
 mod settings;
 mod socket;
 mod start;
+mod ticks;
 mod timers;
 
 pub use backlog::is_behind;
@@ -59,6 +64,7 @@ pub use local::{
 pub use log_throttle::LogThrottle;
 pub use members::ClusterMemberTransport;
 pub use metrics::{LatencyMetric, RuntimeCounter};
+pub use pacing::{ThrottledSender, admit, congested_audience};
 pub use passwords::{PASSWORD_LENGTH_RECOMMENDED, PasswordOrigin};
 pub use placement::ConnectionPlacement;
 pub use removals::RemovalHandler;
@@ -68,4 +74,5 @@ pub use start::{ClusterMembership, KeyDeriver, Runtime, RuntimeHandle, RuntimeSh
 pub use stentor_cluster::arbiter::{ArbiterReport, ToClusterMember};
 pub use stentor_entity_core::account_model::invitations::invitation_id;
 pub use stentor_entity_core::scripts::ScriptHook;
-pub use stentor_entity_core::{InboundQueue, protocol};
+pub use stentor_entity_core::{InboundQueue, protocol, timeouts};
+pub use ticks::TickTimer;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+/// The time between two ticks of periodic work. The most frequent such work samples the metrics for the overview.
+pub const TICK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long an idle entity stays loaded.
 pub const ENTITY_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an entity without an account stays loaded. The time is enough for the next request of the same client.
@@ -19,6 +21,36 @@ pub const BACKLOG_MAX: usize = 4_096;
 pub const BACKLOG_BYTES_PER_UNIT: usize = 4 * 1024;
 /// The most that one event or write set counts, so that one account cannot stop all others.
 pub const BACKLOG_ITEM_WEIGHT_MAX: usize = 128;
+/// Deliveries to audiences that an arbiter makes in one round. Each step of a chat message waits behind at most so many.
+pub(crate) const DELIVERY_BATCH_SIZE: usize = 32;
+/// How long after a chat message an arbiter expects further ones.
+pub(crate) const CHAT_MEMORY: Duration = Duration::from_secs(1);
+/// The time after which such an arbiter pauses its deliveries. The kernel and the database know no priorities, so a busy
+/// machine would otherwise have no CPU left for the chats.
+pub(crate) const PACER_BUSY_MAX: Duration = Duration::from_millis(1);
+/// The length of that pause. Broadcasts that wait for other arbiters ask again after the same time.
+pub(crate) const PACER_PAUSE: Duration = Duration::from_millis(1);
+/// The waiting deliveries of one audience at an arbiter, beyond which it is behind. They take some tens of milliseconds.
+pub(crate) const AUDIENCE_BACKLOG_MAX: usize = 4_096;
+/// The waiting deliveries that the audiences of an arbiter divide, if there are more than a few.
+pub(crate) const AUDIENCES_BACKLOG_MAX: usize = 16_384;
+/// The waiting deliveries that an audience may have, however many others there are.
+pub(crate) const AUDIENCE_BACKLOG_MIN: usize = 256;
+/// The waiting deliveries of one audience at an arbiter, beyond which they are not paced. Only a sender that cannot be
+/// paused gets that far, such as a slot that moves.
+pub(crate) const DELIVERIES_QUEUED_MAX: usize = 131_072;
+/// How often an arbiter checks which of its audiences are behind.
+pub(crate) const BACKLOG_REPORT_INTERVAL: Duration = Duration::from_millis(2);
+/// How long an arbiter's report of those audiences holds.
+pub(crate) const BACKLOG_REPORT_LIFETIME: Duration = Duration::from_secs(1);
+/// The stanzas that a sender may send to audiences that are behind, before it is throttled.
+pub(crate) const ALLOWANCE_BURST: u32 = 10;
+/// The time in which a sender earns one more. One sender thus cannot keep the largest room behind.
+pub(crate) const ALLOWANCE_INTERVAL: Duration = Duration::from_secs(5);
+/// How long `status` names a throttled sender.
+pub(crate) const THROTTLED_LIFETIME: Duration = Duration::from_secs(120);
+/// The senders whose allowance a member remembers, and those that it remembers as throttled.
+pub(crate) const THROTTLED_SENDERS_MAX: usize = 16_384;
 /// Messages of an arbiter to other members, after which it checks whether they keep up.
 pub const LINK_CHECK_INTERVAL: usize = 256;
 /// How many more connections than the least loaded arbiter another one may have, and still get the next client. The

@@ -7,6 +7,8 @@ use crate::entity_actor::{EntityActor, EntityEnvelope};
 use crate::limits::VACANT_MAX;
 use crate::log_throttle::LogThrottle;
 use crate::metrics::{LatencyMetric, RuntimeCounter};
+use crate::pacing::Pacer;
+use crate::precise_sleep::PreciseSleep;
 use crate::removals::PendingRemovals;
 use crate::router::{RouterBatch, RouterMessage};
 use crate::start::RuntimeShared;
@@ -23,8 +25,8 @@ use stentor_cluster::SessionEnd;
 use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToClusterMember};
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{
-    ClusterMemberId, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, Now, QueryResult,
-    SessionAttachment, SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
+    ClusterMemberId, CommitOffer, EntityEvent, EntityKey, Epoch, Now, QueryResult, SessionAttachment,
+    SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_store::{QueryRequest, WriteCork};
 
@@ -57,6 +59,7 @@ pub(crate) struct LocalArbiter {
     peers: HashSet<u64>,
     pub serial: u64,
     pub timers: TimerQueue,
+    pub pacer: Pacer,
     pub outgoing: Vec<Vec<RouterMessage>>,
     pub outgoing_members: HashMap<ClusterMemberId, Vec<ToClusterMember>>,
     /// Write sets and queries for which the store had no room, in order.
@@ -69,13 +72,6 @@ pub(crate) struct LocalArbiter {
     pub limits_reached: LogThrottle,
     /// Its references count the idle entities without an account.
     vacant: Rc<()>,
-}
-
-/// The actor of an entity, and the epoch of its slot.
-pub(crate) struct EntityHandle {
-    pub address: Addr<EntityActor>,
-    pub gate: Arc<MailboxGate>,
-    pub epoch: Epoch,
 }
 
 thread_local! {
@@ -93,7 +89,8 @@ pub(crate) fn install(arbiter: u16, shared: Arc<RuntimeShared>) {
         sessions: HashMap::new(),
         peers: HashSet::new(),
         serial: 0,
-        timers: TimerQueue::new(),
+        timers: TimerQueue::new(PreciseSleep::new()),
+        pacer: Pacer::default(),
         outgoing,
         outgoing_members: HashMap::new(),
         waiting_sets: VecDeque::new(),
@@ -155,6 +152,7 @@ pub fn new_session(session: Recipient<SessionMessage>, user: Option<&EntityKey>)
         if matches!(user, Some(EntityKey::Domain(_))) {
             local.peers.insert(key.serial);
         }
+        local.publish_client_sessions();
         key
     })
 }
@@ -174,6 +172,7 @@ pub fn remove_session(key: SessionKey) {
     with(|local| {
         local.sessions.remove(&key.serial);
         local.peers.remove(&key.serial);
+        local.publish_client_sessions();
         local.timers.remove_session(key.serial);
         local.decide().on_session_attached(key.serial);
     });
@@ -260,6 +259,11 @@ impl LocalArbiter {
         (self.entities.len(), sessions, sessions.saturating_sub(self.peers.len()))
     }
 
+    fn publish_client_sessions(&self) {
+        let (_, _, clients) = self.count();
+        self.shared.set_client_sessions(self.state.number(), clients);
+    }
+
     /// Frees the capacity of tables that are mostly empty. Each keeps room to double.
     pub(crate) fn shrink(&mut self) {
         self.entities.shrink();
@@ -297,10 +301,11 @@ impl LocalArbiter {
 
     /// Passes an offer to its recipient, if that is loaded.
     pub(crate) fn on_offer(&mut self, table: u64, offer: Arc<CommitOffer>, cork: WriteCork) {
+        self.pacer.record_stanza(&offer.forward.stanza);
         let epoch = self.decide().epoch_for_offer(&offer.recipient, table);
         if let Some(handle) = self.entities.get(&offer.recipient).filter(|handle| Some(handle.epoch) == epoch)
         {
-            post_entity(&handle.address, EntityEnvelope::offer(offer, cork));
+            handle.post_envelope(EntityEnvelope::offer(offer, cork));
         }
     }
 

@@ -96,14 +96,16 @@ impl LocalArbiter {
         receiver
     }
 
-    /// Handles a request from another member. It always gets a response, if only an empty one.
+    /// Handles a request from another member. All but a notice get a response, if only an empty one.
     pub(crate) fn respond_to_member(
         &mut self,
         member: ClusterMemberId,
         request_id: RequestId,
         request: Bytes,
     ) {
-        if self.handle_relayed(member, request_id, &request) {
+        if self.handle_congestion_notice(member, &request)
+            || self.handle_relayed(member, request_id, &request)
+        {
             return;
         }
         let shared = Arc::clone(&self.shared);
@@ -174,15 +176,35 @@ impl RuntimeHandle {
 
     /// Returns the given users whose entities are loaded at this member.
     pub async fn loaded_among(&self, users: &[BareJid]) -> BTreeSet<BareJid> {
-        let keys: Arc<[EntityKey]> = users.iter().cloned().map(EntityKey::User).collect();
+        self.select_users(users, |local, key| local.entities.contains_key(key)).await
+    }
+
+    /// Returns the given users, except those of which this member knows that they have no session: it serves their
+    /// slots, and has not loaded them. While a slot moves, only the entity can tell.
+    pub async fn possibly_online_among(&self, users: &[BareJid]) -> BTreeSet<BareJid> {
+        self.select_users(users, |local, key| {
+            local.entities.contains_key(key) || !local.state.is_open(key.slot())
+        })
+        .await
+    }
+
+    /// Returns the users that `predicate` selects on their arbiters.
+    async fn select_users(
+        &self,
+        users: &[BareJid],
+        predicate: fn(&LocalArbiter, &EntityKey) -> bool,
+    ) -> BTreeSet<BareJid> {
+        let mut by_arbiter = BTreeMap::<u16, Vec<EntityKey>>::new();
+        for key in users.iter().cloned().map(EntityKey::User) {
+            by_arbiter.entry(self.shared.arbiter_of(&key)).or_default().push(key);
+        }
         let mut found = BTreeSet::new();
-        for arbiter in 0..self.shared.arbiters() {
-            let keys = Arc::clone(&keys);
-            let loaded = self.shared.on_arbiter(arbiter, move |local| {
-                let loaded = keys.iter().filter(|key| local.entities.contains_key(*key));
-                loaded.map(|key| key.jid().clone()).collect::<Vec<_>>()
+        for (arbiter, keys) in by_arbiter {
+            let selected = self.shared.on_arbiter(arbiter, move |local| {
+                let selected = keys.iter().filter(|key| predicate(local, key));
+                selected.map(|key| key.jid().clone()).collect::<Vec<_>>()
             });
-            found.extend(loaded.await.unwrap_or_default());
+            found.extend(selected.await.unwrap_or_default());
         }
         found
     }

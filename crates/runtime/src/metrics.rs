@@ -1,6 +1,6 @@
 //! Counters and histograms since the start of the process. Each arbiter has its own.
 
-use core::sync::atomic::{AtomicU64, Ordering};
+use core::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use stentor_engine::{AbuseReason, CommitError, Histogram};
 use stentor_xmpp::StanzaKind;
 
@@ -26,6 +26,7 @@ counters! {
     IqSent "IQ stanzas sent to clients.",
     Authenticated "Successful client authentications.",
     NotAuthenticated "Failed client authentications.",
+    Registered "Accounts that people registered, in an app or on the page of an invitation.",
     Bound "Resources that were bound.",
     Resumed "Streams that were resumed.",
     NotResumed "Failed attempts to resume a stream.",
@@ -106,12 +107,19 @@ pub(crate) struct ArbiterMetrics {
     counters: [AtomicU64; COUNT],
     acknowledgements: Histogram,
     logins: Histogram,
+    /// The sessions that belong to clients.
+    pub(crate) client_sessions: AtomicUsize,
 }
 
 impl ArbiterMetrics {
     pub(crate) fn new() -> Self {
         let counters = [const { AtomicU64::new(0) }; COUNT];
-        Self { counters, acknowledgements: Histogram::default(), logins: Histogram::default() }
+        Self {
+            counters,
+            acknowledgements: Histogram::default(),
+            logins: Histogram::default(),
+            client_sessions: AtomicUsize::new(0),
+        }
     }
 
     pub(crate) fn histogram(&self, latency: LatencyMetric) -> &Histogram {

@@ -17,7 +17,7 @@ use stentor_cluster::arbiter::{ArbiterDriver, ToClusterMember};
 use stentor_engine::{ClusterMemberId, RequestId};
 use tokio::sync::{Semaphore, oneshot};
 
-/// The first byte of a relayed request. All other requests between members are JSON, which has no NUL.
+/// The first byte of a relayed request. No other request between members begins with NUL.
 const RELAY_PREFIX: u8 = 0;
 
 /// Handles a request that another member has relayed.

@@ -128,7 +128,8 @@ impl Handler<CheckIdle> for ArbiterRouter {
     type Result = bool;
 
     fn handle(&mut self, _: CheckIdle, _: &mut Self::Context) -> bool {
-        crate::backlog::is_empty() && local::with(|local| local.state.is_broadcasting()) != Some(true)
+        let is_pacing = local::with(|local| local.state.is_broadcasting() || !local.pacer.queue.is_empty());
+        crate::backlog::is_empty() && is_pacing != Some(true)
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use stentor_cluster::arbiter::ArbiterDriver;
 use stentor_cluster::wire::EventSource;
-use stentor_engine::{EntityCommand, EntityEvent, RequestId};
+use stentor_engine::{EntityCommand, EntityEvent, EntityKey, RequestId};
 use stentor_entity_core::{DomainTable, Hosts, VirtualHost};
 
 pub(crate) struct LiveSettings {
@@ -51,7 +51,7 @@ impl LiveSettings {
 impl RuntimeHandle {
     /// Replaces the settings, as [`Hosts::inherit_from`] does. Every later event is handled with them.
     pub fn reconfigure(&self, hosts: Hosts, key_deriver: KeyDeriver) {
-        self.shared.settings.replace(|before| hosts.inherit_from(before));
+        self.replace_settings(|before| hosts.inherit_from(before));
         self.shared.derive.store(Arc::new(key_deriver));
     }
 
@@ -59,29 +59,46 @@ impl RuntimeHandle {
     /// it has closed. Their loaded entities get an event, so that their sessions end.
     pub fn change_domains(&self, change: impl FnOnce(&mut DomainTable) -> Vec<Arc<VirtualHost>>) {
         let mut closed = HashSet::new();
-        self.shared.settings.replace(|before| {
+        self.replace_settings(|before| {
             let mut hosts = before.clone();
             let closed_hosts = change(&mut hosts.domains);
             closed.extend(closed_hosts.iter().flat_map(|host| hosts.domains.claimed_domains(host)));
             hosts
         });
-        if closed.is_empty() {
-            return;
+        if !closed.is_empty() {
+            self.wake_entities(move |key| closed.contains(key.jid().domain()));
         }
-        let closed = Arc::new(closed);
+    }
+
+    /// Replaces the settings. If that ends the block of a server, the loaded accounts get an event, so that their
+    /// clients get what the block has held back.
+    fn replace_settings(&self, next: impl FnOnce(&Hosts) -> Hosts) {
+        let mut is_block_lifted = false;
+        self.shared.settings.replace(|before| {
+            let hosts = next(before);
+            is_block_lifted = hosts.lifts_server_block_of(before);
+            hosts
+        });
+        if is_block_lifted {
+            self.wake_entities(|key| matches!(key, EntityKey::User(_)));
+        }
+    }
+
+    /// Sends an event to the loaded entities that `is_selected` selects, so that they take the new settings now.
+    fn wake_entities(&self, is_selected: impl Fn(&EntityKey) -> bool + Send + Sync + 'static) {
+        let is_selected = Arc::new(is_selected);
         for arbiter in 0..self.shared.arbiters() {
-            let closed = Arc::clone(&closed);
+            let is_selected = Arc::clone(&is_selected);
             self.shared.spawn_on(arbiter.into(), move || {
-                crate::local::with(|local| local.wake_domains(&closed));
+                crate::local::with(|local| local.wake_entities(&*is_selected));
             });
         }
     }
 }
 
 impl LocalArbiter {
-    fn wake_domains(&mut self, domains: &HashSet<Arc<str>>) {
-        let keys: Vec<_> =
-            self.entities.keys().filter(|key| domains.contains(key.jid().domain())).cloned().collect();
+    fn wake_entities(&mut self, is_selected: &impl Fn(&EntityKey) -> bool) {
+        let keys: Vec<_> = self.entities.keys().filter(|key| is_selected(key)).cloned().collect();
         for key in keys {
             // No request has the id 0, so the reply is discarded.
             self.decide().dispatch(

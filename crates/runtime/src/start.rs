@@ -6,6 +6,7 @@ use crate::limits::{COMMAND_TIMEOUT, hashing_max};
 use crate::member_requests::ClusterMemberResponder;
 use crate::members::ClusterMemberTransport;
 use crate::metrics::{ArbiterMetrics, LatencyMetric, RuntimeCounter};
+use crate::pacing::CongestionTable;
 use crate::placement::ConnectionPlacement;
 use crate::preload::{self, PreloadQueue};
 use crate::request_relay::RequestRelay;
@@ -53,6 +54,7 @@ pub struct RuntimeShared {
     pub(crate) requests: RuntimeRequests,
     pub(crate) responder: ClusterMemberResponder,
     pub(crate) relay: RequestRelay,
+    pub(crate) congestion: CongestionTable,
     pub(crate) removal_handler: BufferingHandler<BareJid>,
     pub(crate) call_handler: BufferingHandler<Stanza>,
     pub(crate) preload_queue: PreloadQueue,
@@ -98,6 +100,13 @@ impl RuntimeShared {
     pub(crate) fn post(&self, arbiter: u16, router_message: RouterMessage) {
         if let Some(router) = self.routers.get(usize::from(arbiter)) {
             router.send(RouterBatch(vec![router_message]));
+        }
+    }
+
+    /// Records how many sessions of an arbiter belong to clients.
+    pub(crate) fn set_client_sessions(&self, arbiter: u16, count: usize) {
+        if let Some(metrics) = self.metrics.get(usize::from(arbiter)) {
+            metrics.client_sessions.store(count, Ordering::Relaxed);
         }
     }
 
@@ -219,9 +228,19 @@ impl RuntimeHandle {
         total
     }
 
+    /// The number of sessions that belong to clients. Unlike [`Self::count`], it wakes no arbiter.
+    pub fn client_sessions(&self) -> usize {
+        self.shared.metrics.iter().map(|metrics| metrics.client_sessions.load(Ordering::Relaxed)).sum()
+    }
+
     /// False while this cluster member sends nothing, because its lease has expired. A single server needs no lease.
     pub fn has_lease(&self) -> bool {
         self.shared.may_release()
+    }
+
+    /// Counts something that happened on any thread.
+    pub fn increment(&self, counter: RuntimeCounter) {
+        self.shared.increment(0, counter, 1);
     }
 
     /// The value of a counter since the start of the process.
@@ -354,6 +373,7 @@ impl Runtime {
             requests: RuntimeRequests::default(),
             responder: ClusterMemberResponder::new(),
             relay: RequestRelay::new(),
+            congestion: CongestionTable::default(),
             removal_handler: BufferingHandler::new(),
             call_handler: BufferingHandler::new(),
             preload_queue: PreloadQueue::default(),

@@ -4,13 +4,13 @@
 //! may fire a little late, together with later ones. Timers never fire early, and keep the order of their deadlines.
 
 use crate::limits::{TIMER_BATCH_MAX, TIMER_SLACK_DIVISOR, TIMER_SLACK_MS_MAX};
+use crate::precise_sleep::PreciseSleep;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, HashMap};
-use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use stentor_cluster::arbiter;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::Instant;
 
 /// The longest sleep, in milliseconds. An empty queue sleeps too, so that a new timer only has to shorten the sleep.
 const SLEEP_MS_MAX: u64 = 3_600_000;
@@ -48,21 +48,20 @@ pub(crate) struct TimerQueue {
     last_serial: u64,
     /// The timers of each session. They are removed with the session, so that short connections leave nothing behind.
     by_session: HashMap<u64, SmallVec<TimerKey, 2>>,
-    sleep: Pin<Box<Sleep>>,
+    sleep: PreciseSleep,
     /// When `sleep` ends.
     wake_at: u64,
 }
 
 impl TimerQueue {
-    /// Creates an empty queue on the current tokio runtime.
-    pub(crate) fn new() -> Self {
-        let start = Instant::now();
+    /// Creates an empty queue, which waits with this new timer.
+    pub(crate) fn new(sleep: PreciseSleep) -> Self {
         Self {
-            start,
+            start: sleep.deadline(),
             timers: BTreeMap::new(),
             last_serial: 0,
             by_session: HashMap::new(),
-            sleep: Box::pin(sleep_until(start)),
+            sleep,
             wake_at: 0,
         }
     }
@@ -86,9 +85,7 @@ impl TimerQueue {
     /// The next timer that has fired.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<TimerTarget> {
         loop {
-            if !self.sleep.is_elapsed() {
-                ready!(self.sleep.as_mut().poll(context));
-            }
+            ready!(self.sleep.poll(context));
             if let Some(target) = self.pop_due() {
                 return Poll::Ready(target);
             }
@@ -137,7 +134,7 @@ impl TimerQueue {
 
     fn sleep_until(&mut self, wake_at: u64) {
         self.wake_at = wake_at;
-        self.sleep.as_mut().reset(self.start + Duration::from_millis(wake_at));
+        self.sleep.reset(self.start + Duration::from_millis(wake_at));
     }
 }
 
@@ -154,7 +151,7 @@ mod tests {
 
     /// Sets timers with these delays, and returns when they fire on the virtual clock.
     async fn firing_times(delays: &[u64]) -> Vec<u64> {
-        let mut queue = TimerQueue::new();
+        let mut queue = TimerQueue::new(PreciseSleep::on_wheel());
         for delay in delays {
             queue.insert(Duration::from_millis(*delay), TimerTarget::Session(0, *delay));
         }
@@ -183,7 +180,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn new_timer_advances_the_wake_up() {
-        let queue = RefCell::new(TimerQueue::new());
+        let queue = RefCell::new(TimerQueue::new(PreciseSleep::on_wheel()));
         queue.borrow_mut().insert(Duration::MAX, TimerTarget::Session(0, 0));
         let insert = async {
             tokio::time::advance(Duration::from_secs(1)).await;
@@ -197,7 +194,7 @@ mod tests {
     /// S020 of the security tests: the timers of a session are removed with it.
     #[tokio::test(start_paused = true)]
     async fn timers_end_with_their_session() {
-        let mut queue = TimerQueue::new();
+        let mut queue = TimerQueue::new(PreciseSleep::on_wheel());
         for serial in 0..5_000 {
             queue.insert(Duration::from_secs(30), TimerTarget::Session(serial, 0));
             queue.insert(Duration::from_secs(1 + serial % 2), TimerTarget::Session(serial, 1));

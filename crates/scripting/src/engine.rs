@@ -152,8 +152,12 @@ impl LuauInterpreter {
         let namespaces = list("namespaces")?;
         let declared_release = self.globals.raw_get::<Option<String>>("written_for").ok().flatten();
         // A node has no scripts.
-        let kinds =
-            || WebhookEventKind::NAMED.iter().filter(|(_, kind)| *kind != WebhookEventKind::ItemPublished);
+        let of_nodes = [
+            WebhookEventKind::ItemPublished,
+            WebhookEventKind::NotificationOutcome,
+            WebhookEventKind::NotificationGap,
+        ];
+        let kinds = || WebhookEventKind::NAMED.iter().filter(|(_, kind)| !of_nodes.contains(kind));
         if let Some(unknown) = named.iter().find(|name| kinds().all(|(known, _)| known != name)) {
             let known: Vec<_> = kinds().map(|(name, _)| *name).collect();
             return script_error(format!("events has {unknown}; allowed: {}", known.join(", ")));

@@ -115,6 +115,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         })),
         comparison: Arc::default(),
         job_statuses: Arc::default(),
+        cleanup_added: Arc::default(),
         administration,
     };
     jobs.block_lists.configure(&config.block_lists);
@@ -162,6 +163,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         quotas,
         revocations,
         name_index: Arc::default(),
+        audit_index_wakeup: Arc::default(),
+        audited_calls: Arc::default(),
+        census: Arc::default(),
         conversion_lock: Arc::default(),
         phase: sender,
         started: Instant::now(),
@@ -173,6 +177,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.push(tokio::spawn(Arc::clone(&context.comparison).run(runtime.handle(), cluster.clone())));
     }
     accepting.push(tokio::spawn(context.clone().maintain_name_index()));
+    accepting.push(tokio::spawn(context.clone().maintain_audit_index()));
     accepting
         .push(tokio::task::spawn_local(process::release_memory_periodically(Arc::clone(&context.services))));
     runtime.shared().set_call_handler(context.call_handler());
@@ -194,6 +199,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.extend(ports.accept(&context, &runtime, web.as_ref())?);
         accepting.push(tokio::task::spawn_local(context.jobs.clone().run_jobs(uploads)));
         accepting.push(tokio::task::spawn_local(context.clone().convert_old_data()));
+        accepting.push(tokio::task::spawn_local(context.clone().run_cleanups()));
         accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
         accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
         wiring::accept_admin(admin_ports, &context)?;

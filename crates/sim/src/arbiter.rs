@@ -87,6 +87,7 @@ impl SimDriver<'_> {
                 self.decide().on_query_result(&key, epoch, token, rows)
             }
             ClusterMemberEvent::Timer(_, timer) => self.decide().on_timer(timer),
+            ClusterMemberEvent::Broadcasts(_) => _ = self.decide().send_broadcasts(),
             ClusterMemberEvent::Session(serial, message) => self.deliver_to_session(serial, message),
             ClusterMemberEvent::Wire(serial, input) => {
                 self.with_session(serial, |session, sim| session.read(input, sim))

@@ -283,7 +283,6 @@ impl SimClient {
             }
             self.acknowledge(sim);
             self.request_roster(sim);
-            self.publish_final_item(sim);
             if self.uses_room() {
                 self.remain_in_room(sim);
             }

@@ -2,7 +2,7 @@
 //! account has sent.
 //!
 //! A subscriber gets each item once and in the node's order, whether the node or a relay notifies it. If its inbox
-//! is full, items are left out, and a later notification reports the gap.
+//! is full, items are dropped, and a notice that arrives after their publication reports the gap.
 
 use crate::context::SimMessageId;
 use crate::history::ObservedDelivery;
@@ -13,8 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct DeviceChecker {
     /// True if a client knows that the node exists.
     pub has_node: bool,
-    /// True if an item was sent after the end of faults and load.
-    pub has_final_item: bool,
     /// The messages that the node has sent as last items: the id of each, and its item. A client cannot always
     /// recognize them, because its account replaces the node's delay if the clock was set back since the publication.
     pub last_items: BTreeSet<(String, SimMessageId)>,
@@ -45,7 +43,6 @@ pub(crate) struct NodeNotification {
     pub position: u64,
     /// True if it responds to a subscription request with the node's last item, which the client may have already.
     pub is_last_item: bool,
-    pub reports_gap: bool,
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +52,7 @@ struct TrackedSubscriber {
     request: u64,
     /// The position of the newest item that it has.
     newest: u64,
-    /// The position of the last notification that reported a gap.
+    /// The position of the node's newest item when the client got its last notice of a gap.
     gap_reported_at: u64,
 }
 
@@ -112,13 +109,12 @@ impl DeviceChecker {
     }
 
     /// The id of the item that this client is about to publish.
-    pub(crate) fn next_item_id(&mut self, client: usize, is_final: bool) -> SimMessageId {
+    pub(crate) fn next_item_id(&mut self, client: usize) -> SimMessageId {
         let id = SimMessageId { client, n: self.items.len() as u64 };
         let clients = self.subscribers.keys().copied();
         let awaited =
             clients.filter(|other| self.subscription(*other) == SubscriptionState::Active).collect();
         self.items.insert(id, TrackedItem { awaited, ..TrackedItem::default() });
-        self.has_final_item |= is_final;
         id
     }
 
@@ -135,7 +131,7 @@ impl DeviceChecker {
     pub(crate) fn on_notification(
         &mut self,
         ObservedDelivery { id, client, stream, .. }: ObservedDelivery,
-        NodeNotification { position, is_last_item, reports_gap }: NodeNotification,
+        NodeNotification { position, is_last_item }: NodeNotification,
     ) -> Result<(), String> {
         let (Some(subscriber), Some(item)) = (self.subscribers.get_mut(&client), self.items.get_mut(&id))
         else {
@@ -149,25 +145,20 @@ impl DeviceChecker {
             return Err(format!("client {client} got the item {id} at {position} after the one at {newest}"));
         }
         subscriber.newest = newest.max(position);
-        if reports_gap {
-            subscriber.gap_reported_at = subscriber.gap_reported_at.max(position);
-        }
         Ok(())
     }
 
-    /// A notification was settled by a stream without management, so its client may never read it, or its notice of a gap.
-    pub(crate) fn on_handed_over(
-        &mut self,
-        client: usize,
-        id: SimMessageId,
-        position: u64,
-        reports_gap: bool,
-    ) {
+    /// A client gets the notice of a gap, while the node's newest item has this position.
+    pub(crate) fn on_gap_notice(&mut self, client: usize, position: u64) {
+        if let Some(subscriber) = self.subscribers.get_mut(&client) {
+            subscriber.gap_reported_at = subscriber.gap_reported_at.max(position);
+        }
+    }
+
+    /// A notification was settled by a stream without management, so its client may never read it.
+    pub(crate) fn on_handed_over(&mut self, client: usize, id: SimMessageId) {
         if let Some(item) = self.items.get_mut(&id) {
             item.awaited.retain(|other| *other != client);
-        }
-        if reports_gap && let Some(subscriber) = self.subscribers.get_mut(&client) {
-            subscriber.gap_reported_at = subscriber.gap_reported_at.max(position);
         }
     }
 
@@ -210,20 +201,23 @@ impl DeviceChecker {
 mod tests {
     use super::*;
 
-    /// The violation if a subscriber gets these of three items. A negative position also reports a gap.
+    /// The violation if a subscriber gets these of three items. A notice of a gap precedes a negative position.
     fn check(allows_gaps: bool, positions: &[i64]) -> String {
         let mut checker = DeviceChecker::new(allows_gaps);
         let request = checker.on_subscription_request(0, true);
         checker.on_subscription_response(0, request);
         for position in 1..=3 {
-            let id = checker.next_item_id(1, false);
+            let id = checker.next_item_id(1);
             checker.on_published(id, position);
         }
         for signed in positions {
             let position = signed.unsigned_abs();
             let id = SimMessageId { client: 1, n: position - 1 };
             let delivery = ObservedDelivery { id, client: 0, stream: 1, is_delayed: false };
-            let notification = NodeNotification { position, is_last_item: false, reports_gap: *signed < 0 };
+            let notification = NodeNotification { position, is_last_item: false };
+            if *signed < 0 {
+                checker.on_gap_notice(0, position);
+            }
             if let Err(violation) = checker.on_notification(delivery, notification) {
                 return violation;
             }

@@ -212,7 +212,8 @@ impl SimClusterMember {
     ) -> Result<(), ProcessExit> {
         let Some((incoming, timer)) = self.incoming.get_mut(&connection) else { return Ok(()) };
         let now = sim.time().monotonic;
-        let dispatches = incoming.dispatch(now);
+        // Senders are throttled for an eighth of the time.
+        let dispatches = incoming.dispatch(now, |_, _| !(now / 16).is_multiple_of(8));
         sim.handled(connection, incoming.handled());
         if timer.is_some_and(|at| at <= now) {
             *timer = None;
@@ -354,6 +355,7 @@ fn arbiter_of(event: &ClusterMemberEvent, sim: &SimContext) -> Option<u16> {
         | ClusterMemberEvent::SessionTimer(serial, _) => (serial % u64::from(sim.plan.arbiters)) as u16,
         ClusterMemberEvent::Arbiter(arbiter, _)
         | ClusterMemberEvent::Timer(arbiter, _)
+        | ClusterMemberEvent::Broadcasts(arbiter)
         | ClusterMemberEvent::End(arbiter) => *arbiter,
         ClusterMemberEvent::OperatorRequest(_)
         | ClusterMemberEvent::ScriptAction(..)

@@ -41,6 +41,8 @@ pub(crate) enum ClusterMemberEvent {
     Rejected(Vec<(EntityKey, CommitError)>),
     /// A timer of an arbiter has expired.
     Timer(u16, ArbiterTimer),
+    /// An arbiter may send its next batch of broadcasts.
+    Broadcasts(u16),
     /// A message to a session, from its user.
     Session(u64, ToSession),
     /// Input of a session from its client.

@@ -1,5 +1,6 @@
 //! The results of write sets, and their way from the writer's threads to the arbiters.
 
+use crate::account_changes::AccountChangeLog;
 use crate::backend::StoreFailure;
 use crate::store::catch_panic;
 use crate::writer::UnfinishedWrites;
@@ -45,6 +46,7 @@ pub(crate) struct CommitNotifier {
     pub(crate) rows_written: AtomicU64,
     /// The time that the engine took for each batch.
     pub(crate) commit_times: Histogram,
+    pub(crate) account_changes: AccountChangeLog,
     pub(crate) unfinished: Mutex<UnfinishedWrites>,
 }
 

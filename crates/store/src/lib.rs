@@ -57,6 +57,7 @@
 //!
 //! The stores and backups of each release are kept as test data in `crates/store/tests/golden/`.
 
+mod account_changes;
 mod backend;
 mod check;
 mod commits;
@@ -91,6 +92,7 @@ mod store;
 mod sweeper;
 mod writer;
 
+pub use account_changes::AccountChangePage;
 pub use backend::{
     BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader,
     reject_orphans,
@@ -107,7 +109,7 @@ pub use outage::OutageLogger;
 pub use owner_index::skeleton::digest as skeleton_digest;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
 pub use readers::ReadStrategy;
-pub use register::{ClusterRegister, LaneId, SharedStore, remove_stopped_members};
+pub use register::{ClusterRegister, LaneId, LeaseRenewer, SharedStore, remove_stopped_members};
 pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, read_export, restore, verify};
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;

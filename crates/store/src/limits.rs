@@ -57,6 +57,9 @@ pub const PROGRESS_LOG_INTERVAL: std::time::Duration = std::time::Duration::from
 pub const INLINE_ERASE_MAX: usize = 64;
 /// Entries of an erased log that the sweeper deletes in one chunk. This takes about as long as a small batch.
 pub const SWEPT_ENTRIES_MAX: usize = 256;
+/// The changes of accounts that a process keeps between two counts of accounts. They take a few MB. After more changes,
+/// the next count reads all accounts.
+pub const ACCOUNT_CHANGES_MAX: usize = 100_000;
 /// Rows in one commit of a restore.
 pub const RESTORE_ROWS_MAX: usize = 4_096;
 /// The bytes of values in one commit of a restore. Above this, a commit gets no further row. A database can store this

@@ -1,4 +1,5 @@
-//! Logs an outage of a database once for all connections: its start, a reminder each minute, and its end.
+//! Logs an outage of a database once for all connections: its start, a reminder each minute, and its end. `status`
+//! reads it here too.
 
 use parking_lot::Mutex;
 use std::fmt::Display;
@@ -19,6 +20,7 @@ pub struct OutageLogger(Mutex<OutageState>);
 impl OutageLogger {
     /// Records that a connection has failed several times in a row. The first of these calls began at `since`.
     pub fn record_failure(&self, error: &dyn Display, since: Instant) {
+        self.0.lock().silent_since.get_or_insert_with(Instant::now);
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::warn!(
@@ -46,6 +48,16 @@ impl OutageLogger {
         self.0.lock().shortage.clone().filter(|(at, _)| at.elapsed() < SHORTAGE_TTL).map(|(_, reason)| reason)
     }
 
+    /// For how long calls have failed without any that has succeeded. Zero if the last one has.
+    pub(crate) fn silence(&self) -> Duration {
+        self.0.lock().silent_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Records that a call has succeeded.
+    pub fn record_response(&self) {
+        self.0.lock().silent_since = None;
+    }
+
     /// Records that a failing connection has received a response again.
     pub fn record_success(&self) {
         let lasted = self.0.lock().end(Instant::now());
@@ -63,6 +75,8 @@ struct OutageState {
     warned: Option<Instant>,
     /// True if the current outage was logged.
     is_logged: bool,
+    /// The first failure since the last response on any connection.
+    silent_since: Option<Instant>,
     /// When a connection last found none free, and the error.
     shortage: Option<(Instant, String)>,
 }

@@ -157,9 +157,13 @@ pub(crate) struct ReaderPool {
 impl ReaderPool {
     /// Serves requests until the queue is closed and empty.
     pub(crate) fn run(&self, notifier: &CommitNotifier) {
-        while let Some(requests) = self.next_batch(notifier) {
+        loop {
+            let mut last = (self.batch_max > 1).then(|| self.last.lock());
+            let Some(requests) = self.next_batch(last.as_deref_mut(), notifier) else { break };
             // No thread uses more than one reader, so there is one.
             let Some((reader, _)) = self.idle.lock().pop() else { return };
+            // Only now, so that the next thread sees that a reader is in use.
+            drop(last);
             run_queries(&*reader, requests, &notifier.rows_read);
             self.idle.lock().push((reader, Some(Instant::now())));
         }
@@ -168,21 +172,24 @@ impl ReaderPool {
     }
 
     /// Waits for requests. A single request is run at once. When many arrive, they wait briefly to form a batch.
+    /// `last` is the last batch, if this pool forms batches.
     #[expect(
         clippy::disallowed_methods,
         reason = "the thread is there to wait for questions; no arbiter's is"
     )]
-    fn next_batch(&self, notifier: &CommitNotifier) -> Option<Vec<QueryRequest>> {
+    fn next_batch(
+        &self,
+        last: Option<&mut (Instant, usize)>,
+        notifier: &CommitNotifier,
+    ) -> Option<Vec<QueryRequest>> {
         let mut taken = Vec::new();
-        let last = (self.batch_max > 1).then(|| self.last.lock());
         while last.is_some() {
-            self.disconnect_idle();
-            if self.requests.wait(Some(Instant::now() + IDLE_CONNECTION_TIMEOUT / 4)) != WakeReason::Timeout {
+            if self.requests.wait(self.disconnect_idle()) != WakeReason::Timeout {
                 break;
             }
         }
         notifier.notify_capacity(self.requests.take(self.batch_max, true, &mut taken)?);
-        let Some(mut last) = last else { return Some(taken) };
+        let Some(last) = last else { return Some(taken) };
         let is_busy = last.1 >= LOOKUP_BATCH_THRESHOLD || self.idle.lock().len() < self.count;
         let rest = self.batch_delay.saturating_sub(last.0.elapsed());
         let room = self.batch_max - taken.len();
@@ -194,14 +201,19 @@ impl ReaderPool {
         Some(taken)
     }
 
-    /// Closes the connections that were not needed for a while, except for the one that is used next.
-    fn disconnect_idle(&self) {
-        for (reader, used) in self.idle.lock().iter_mut().rev().skip(1) {
+    /// Closes the connections that were not needed for a while, except for the one that is used next. Returns when to
+    /// look again. `None` if there is no spare connection, and no reader is in use that could leave one.
+    fn disconnect_idle(&self) -> Option<Instant> {
+        let mut idle = self.idle.lock();
+        let mut may_have_spare = idle.len() < self.count;
+        for (reader, used) in idle.iter_mut().rev().skip(1) {
             if used.is_some_and(|used| used.elapsed() >= IDLE_CONNECTION_TIMEOUT) {
                 *used = None;
                 catch_panic(|| reader.disconnect());
             }
+            may_have_spare |= used.is_some();
         }
+        may_have_spare.then(|| Instant::now() + IDLE_CONNECTION_TIMEOUT / 4)
     }
 }
 

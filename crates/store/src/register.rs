@@ -2,6 +2,7 @@
 //! owners of slots.
 
 use crate::backend::{StoreBackend, StoreError};
+use std::pin::Pin;
 use stentor_engine::{ClusterMemberId, RegistryRequest, RegistryResponse, RoutingTableChange};
 
 /// A writing connection of a member. A member has [`LANES_MAX`](crate::limits::LANES_MAX) lanes since it joined,
@@ -25,6 +26,20 @@ pub trait ClusterRegister: Send {
     fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         None
     }
+
+    /// A renewer with a connection of its own. `None` if the store has only blocking calls.
+    fn lease_renewer(&self) -> Option<Box<dyn LeaseRenewer>> {
+        None
+    }
+}
+
+/// Renews a lease without blocking, so that a renewal need not be handed to another thread and back.
+pub trait LeaseRenewer: Send {
+    /// Runs `work` on the current thread, in the tokio runtime to which the renewer's connection belongs.
+    fn block_on(&self, work: Pin<Box<dyn Future<Output = ()> + '_>>);
+
+    /// Handles [`RegistryRequest::Renew`] as [`ClusterRegister::request`] does. It must run within [`Self::block_on`].
+    fn renew(&self, member: ClusterMemberId) -> Pin<Box<dyn Future<Output = RegistryResponse> + '_>>;
 }
 
 /// A store of several members.

@@ -1,5 +1,6 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
+use crate::account_changes::AccountChangePage;
 use crate::backend::{StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader};
 use crate::commits::{CommitListener, CommitNotifier};
 use crate::export_format::StoreSecret;
@@ -207,6 +208,12 @@ impl Store {
         (notifier.rows_read.load(Ordering::Relaxed), notifier.rows_written.load(Ordering::Relaxed))
     }
 
+    /// At most `limit` of this process's changes of accounts, from the number `from` on. The first call begins to record
+    /// them. With `u64::MAX`, the page is empty, and has the number of the next change.
+    pub fn account_changes(&self, from: u64, limit: usize) -> AccountChangePage {
+        self.inner.arbiters.account_changes.read(from, limit)
+    }
+
     /// The numbers of waiting write sets and query requests.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.readers.len())
@@ -251,6 +258,11 @@ impl Store {
     /// The number of statements that were sent to the database, for reads and commits. Zero without a database.
     pub fn statements(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
+    }
+
+    /// For how long all calls to the database have failed. The renewals of a lease keep this current on an idle server.
+    pub fn database_silence(&self) -> Duration {
+        self.inner.outage.silence()
     }
 
     /// Why a read or a write waits for a free connection to the database, if one does.

@@ -3,19 +3,16 @@
 use std::mem;
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use stentor_xml::{ElementBuilder, RawElement, escape_attribute};
-use stentor_xmpp::{BareJid, FullJid, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, FullJid, StanzaCondition, StanzaError, ns, unnamed_resource};
 
 use crate::action::ClientStreamAction;
 use crate::bound::{BoundStage, PendingSasl2Success};
 use crate::features::{self, RemainingFeatures};
-use crate::limits::RESOURCE_BYTES;
 use crate::settings::VirtualHost;
 use crate::stage::{ClientStage, ClientStreamContext, ClientTransition};
 use crate::xep_0198::{self, SmElement, SmParseError};
-use crate::xep_0388::{InlineRequests, SessionOptions};
+use crate::xep_0388::{InlineRequests, SessionOptions, random_resource_id};
 use crate::xep_0484;
 
 /// The stage of a client that has authenticated, but has no resource yet.
@@ -140,7 +137,7 @@ impl BindingStage {
             request.as_ref().and_then(|bind| bind.child("resource", ns::BIND)).map(|node| node.text());
         // gloox sends an empty `<resource/>` if it wants the server to choose.
         let jid = match resource.filter(|resource| !resource.is_empty()) {
-            None => self.account.with_resource(&URL_SAFE_NO_PAD.encode(context.random::<RESOURCE_BYTES>())),
+            None => self.account.with_resource(&unnamed_resource(&random_resource_id(context))),
             Some(resource) => self.account.with_resource(&resource),
         };
         match (jid, id) {

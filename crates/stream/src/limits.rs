@@ -63,7 +63,7 @@ pub const LANG_BYTES_MAX: usize = 35;
 pub const STREAM_ID_BYTES: usize = 16;
 
 /// Random bytes in a resourcepart made by the server. Nobody can guess it, so others learn it only by directed
-/// presence.
+/// presence. [`stentor_xmpp::is_resource_id`] depends on this number.
 pub const RESOURCE_BYTES: usize = 12;
 
 /// The longest time from the connection to a bound or resumed resource. Slow links need several seconds, and

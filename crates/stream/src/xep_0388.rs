@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use stentor_auth::{MechanismOffer, SaslFailure, payload};
 use stentor_xml::{Element, RawElement, escape_text};
-use stentor_xmpp::{BareJid, FullJid, ns};
+use stentor_xmpp::{BareJid, FullJid, ns, resource_id, unnamed_resource};
 
 use crate::limits::{RESOURCE_BYTES, TAG_BYTES_MAX};
 use crate::stage::ClientStreamContext;
@@ -123,17 +123,22 @@ impl Bind2Request {
     pub(crate) fn jid(&self, account: &BareJid, context: &mut ClientStreamContext) -> Option<FullJid> {
         let id = match &self.agent {
             Some(agent) => resource(account, agent, context),
-            None => URL_SAFE_NO_PAD.encode(context.random::<RESOURCE_BYTES>()),
+            None => random_resource_id(context),
         };
         let tagged = self.tag.as_ref().and_then(|tag| account.with_resource(&format!("{tag}/{id}")).ok());
-        tagged.or_else(|| account.with_resource(&id).ok())
+        tagged.or_else(|| account.with_resource(&unnamed_resource(&id)).ok())
     }
 }
 
 /// The suffix of all resources of an installation.
 pub(crate) fn resource(account: &BareJid, agent: &str, context: &ClientStreamContext) -> String {
     let derived = context.settings.secret.derive(&format!("resource\0{account}\0{agent}"));
-    URL_SAFE_NO_PAD.encode(derived.get(..RESOURCE_BYTES).unwrap_or(&derived))
+    resource_id(URL_SAFE_NO_PAD.encode(derived.get(..RESOURCE_BYTES).unwrap_or(&derived)))
+}
+
+/// The suffix of a resource whose client names no installation.
+pub(crate) fn random_resource_id(context: &mut ClientStreamContext) -> String {
+    resource_id(URL_SAFE_NO_PAD.encode(context.random::<RESOURCE_BYTES>()))
 }
 
 /// Reads a child element of stream management. `None` if it is absent or malformed.

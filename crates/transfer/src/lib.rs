@@ -6,11 +6,13 @@
 mod batch;
 pub mod bookmarks;
 mod files;
+mod former_users;
 mod record;
 mod reimport;
 
 pub use batch::{ExportCursor, ExportPage, ImportBatch, ImportProgress, NOT_EXPORTED, TransferOwner};
 pub use files::{CHUNK_BYTES, FileRequest, FileResponse};
+pub use former_users::{AbsentPerson, AbsentPersonStatus, DormantSubscription};
 pub use record::{
     TransferCredentials, TransferFormFields, TransferGroup, TransferKeyPair, TransferMessage,
     TransferNodeItem, TransferRecord, TransferRosterItem, TransferScramKeys,

@@ -1,6 +1,7 @@
 //! Elements as a tree. All nodes are in one vector, so no function recurses over the depth.
 
 mod build;
+mod compact;
 mod write;
 
 use crate::framer::{Framer, XmlFrame};
@@ -8,7 +9,7 @@ use crate::{XMLNS_NS, XmlError, XmlLimits};
 pub use build::ElementBuilder;
 
 /// A range of an element's text.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct TextRange {
     start: u32,
     end: u32,
@@ -78,6 +79,12 @@ const EMPTY_TEXT_NODE: NodeData = NodeData {
     end: 0,
     is_text: true,
 };
+
+/// Compares two texts. Elements share the text of their namespace, which can be long, so the address is tried first.
+#[inline]
+fn is_same_text(one: &str, other: &str) -> bool {
+    std::ptr::eq(one, other) || one == other
+}
 
 impl Element {
     /// Parses one element, without an XML declaration. It is as strict as the framer. `default_ns` is the default
@@ -225,13 +232,16 @@ impl<'a> ElementRef<'a> {
     /// [`XMLNS_NS`], and its prefix as its name.
     fn attributes_and_declarations(self) -> impl Iterator<Item = Attribute<'a>> + use<'a> {
         let element = self.element;
-        let range = self.data().attributes;
-        let attributes = element.attributes.get(range.start as usize..range.end as usize).unwrap_or_default();
-        attributes.iter().map(|a| Attribute {
+        self.attribute_data().iter().map(|a| Attribute {
             namespace: element.str(a.namespace),
             name: element.str(a.name),
             value: element.str(a.value),
         })
+    }
+
+    fn attribute_data(self) -> &'a [AttributeData] {
+        let range = self.data().attributes;
+        self.element.attributes.get(range.start as usize..range.end as usize).unwrap_or_default()
     }
 
     /// The direct child nodes, with their indexes.

@@ -39,6 +39,6 @@ pub enum XmlLimitKind {
     Namespaces,
     /// `elements_max`. Also for first-level children, which may be a fortieth of that, or 200 if that is more.
     Elements,
-    /// `prefixed_bytes_max`
+    /// `prefixed_bytes_max`. Also for the declarations of a stream header, which have a fixed limit.
     PrefixedBytes,
 }

@@ -2,6 +2,7 @@
 
 mod declaration;
 mod pool;
+mod skipper;
 
 use crate::char_class::{self, BLANK};
 use crate::outline::RawElement;
@@ -9,6 +10,7 @@ use crate::scanner::{ScanProgress, ScanTarget};
 use crate::{XmlError, XmlLimitKind, XmlLimits};
 use declaration::XmlDeclarationScan;
 use pool::ScratchBuffer;
+use skipper::ElementSkipper;
 
 /// Bytes that are appended to an incomplete frame before it is scanned again. Bytes after the frame's end are copied
 /// needlessly.
@@ -48,6 +50,8 @@ pub struct Framer {
     is_partial: bool,
     /// True if the last frame's bytes are in the scratch buffer.
     is_last_frame_buffered: bool,
+    /// True after [`share`](Self::share).
+    is_shared: bool,
     scratch: Option<Box<ScratchBuffer>>,
 }
 
@@ -89,6 +93,7 @@ impl Framer {
             stage: FramerStage::Start,
             is_partial: false,
             is_last_frame_buffered: false,
+            is_shared: false,
             scratch: None,
         }
     }
@@ -106,6 +111,13 @@ impl Framer {
     /// Replaces the limits, from the next frame on.
     pub fn set_limits(&mut self, limits: XmlLimits) {
         self.limits = limits;
+    }
+
+    /// Treats the stream as one that many senders share, so that one of them cannot end it. An element that exceeds
+    /// a limit other than the size [is emptied](RawElement::is_emptied). The size is the only limit that a peer knows
+    /// (XEP-0478).
+    pub fn share(&mut self) {
+        self.is_shared = true;
     }
 
     /// Discards the stream state and any incomplete frame. A header must follow (after TLS, after SASL).
@@ -131,19 +143,24 @@ impl Framer {
         {
             scratch.buffer.clear();
         }
-        let Some((target, bytes)) = self.read(input)? else {
+        let Some((target, mut bytes)) = self.read(input)? else {
             if !self.is_partial {
                 self.release();
             }
             return Ok(None);
         };
         let start = self.offset;
-        let Some(scratch) = self.scratch.as_deref() else { return Ok(Some(XmlFrame::End)) };
+        let Some(scratch) = self.scratch.as_deref_mut() else { return Ok(Some(XmlFrame::End)) };
+        self.offset += bytes.unwrap_or(&scratch.buffer).len() as u64;
+        if let Some(skipper) = scratch.skipper.take() {
+            self.is_last_frame_buffered = true;
+            let forms = skipper.empty_forms(bytes.take().unwrap_or(&scratch.buffer));
+            scratch.replace_element(forms, start)?;
+        }
         // The scanner has checked this already, but the compiler needs a proof. The check is fast.
         let bytes = bytes.unwrap_or(&scratch.buffer);
         let Ok(bytes) = simdutf8::basic::from_utf8(bytes) else { return Err(XmlError::NotWellFormed(start)) };
         let element = RawElement { bytes, outline: &scratch.scanner.outline };
-        self.offset += bytes.len() as u64;
         Ok(Some(match target {
             ScanTarget::Element => XmlFrame::Element(element),
             ScanTarget::End => XmlFrame::End,
@@ -307,7 +324,7 @@ impl Framer {
                 }
             }
         }
-        if scratch.scanner.scan(bytes)? == ScanProgress::More {
+        if self.scan_or_skip(scratch, bytes)? == ScanProgress::More {
             return Ok(None);
         }
         match scratch.scanner.target {
@@ -317,6 +334,21 @@ impl Framer {
             ScanTarget::Header => self.stage = FramerStage::Body,
         }
         Ok(Some(Some(scratch.scanner.target)))
+    }
+
+    fn scan_or_skip(&self, scratch: &mut ScratchBuffer, bytes: &[u8]) -> Result<ScanProgress, XmlError> {
+        let skipper = match &mut scratch.skipper {
+            Some(skipper) => skipper,
+            none => match scratch.scanner.scan(bytes) {
+                Err(XmlError::Limit(_)) if self.is_shared && self.stage == FramerStage::Body => {
+                    none.insert(ElementSkipper::default())
+                }
+                result => return result,
+            },
+        };
+        let progress = skipper.scan(bytes, self.offset)?;
+        scratch.scanner.position = skipper.position;
+        Ok(progress)
     }
 }
 

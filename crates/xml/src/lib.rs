@@ -10,6 +10,7 @@
 //!
 //! - Any split of the input gives the same elements.
 //! - Limits are enforced while reading. No function recurses by the depth of the input.
+//! - An element is written in at most about twice the bytes in which it was read, also after it was copied.
 //!
 //! The framer is written here because it must stop and continue at any byte. quick-xml parses only elements that the
 //! framer has accepted. Tests compare the results with rxml and roxmltree.
@@ -31,7 +32,7 @@ pub use framer::{Framer, XmlFrame};
 pub use limits::XmlLimits;
 pub use outline::{ChildRanges, ElementOutline, RawAttribute, RawChild, RawElement};
 pub use start_tag::{raw_attribute, raw_attributes};
-pub use writer::{escape_attribute, escape_attribute_to, escape_text};
+pub use writer::{escape_attribute, escape_attribute_to, escape_text, quote_attribute_to};
 
 /// The namespace of the prefix `xml` (Namespaces in XML 1.0, 3).
 pub const XML_NS: &str = "http://www.w3.org/XML/1998/namespace";

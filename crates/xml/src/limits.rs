@@ -1,6 +1,7 @@
 //! The limits for streams and elements.
 
-/// Limits that are checked while reading. The first byte beyond a limit ends the stream.
+/// Limits that are checked while reading. The first byte beyond a limit ends the stream, unless it is
+/// [shared](crate::Framer::share).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct XmlLimits {
     /// Bytes of one stanza or of the stream header. White space between stanzas does not count.
@@ -14,8 +15,8 @@ pub struct XmlLimits {
     /// Elements in one stanza, including itself. A fortieth of them may be first-level children, or 200 if that is
     /// more.
     pub elements_max: u32,
-    /// Bytes of the namespaces that the prefixes of one stanza stand for. A tree that is written or copied repeats the
-    /// namespace at each use, so a long one could multiply the size of a stanza. Common ones have less than 60 bytes.
+    /// Bytes of the namespaces that the prefixes of one stanza stand for. Elements that are taken out of the stanza one
+    /// by one each need their own copy. Common namespaces have less than 60 bytes.
     pub prefixed_bytes_max: u32,
 }
 
@@ -80,8 +81,16 @@ impl Default for XmlLimits {
 pub(crate) const REFERENCE_BYTES_MAX: usize = 16;
 /// Bytes of an XML declaration. Common ones have less than 60.
 pub(crate) const DECLARATION_BYTES_MAX: usize = 256;
-/// Bytes of the declarations that one tree keeps for prefixes in the values of attributes. Each is repeated wherever it
-/// is used, so a long one could multiply the size of a stanza. This is enough for thousands of typed elements.
+/// How many times its content an element may take in the usual form. Names are written twice, in the start tag and in
+/// the end tag, so ordinary XML stays below it.
+pub(crate) const GROWTH_FACTOR_MAX: usize = 2;
+/// Bytes that are allowed beyond [`GROWTH_FACTOR_MAX`], so that a short text with some escapes keeps the usual form.
+pub(crate) const GROWTH_SLACK_BYTES: usize = 128;
+/// Bytes of the prefixes that a stream header declares for stanzas. Each stanza that uses one gets its declaration.
+/// Most headers have none.
+pub(crate) const HEADER_DECLARATIONS_BYTES_MAX: usize = 256;
+/// Bytes of the declarations that one tree keeps for prefixes in the values of attributes, counted at each use. Elements
+/// that are taken out one by one each need their own copy. This is enough for thousands of typed elements.
 pub(crate) const VALUE_DECLARATIONS_BYTES_MAX: usize = 256 * 1024;
 /// Scratch buffers in the pool of a thread.
 pub(crate) const POOL_MAX: usize = 16;

@@ -113,6 +113,7 @@ pub struct ElementOutline {
     pub(crate) default_namespace: OutlineSpan,
     pub(crate) content: OutlineSpan,
     pub(crate) text: String,
+    pub(crate) is_emptied: bool,
 }
 
 /// A validated element as its original bytes, with an outline. It borrows from the input or the framer.
@@ -225,6 +226,14 @@ impl<'a> RawElement<'a> {
     #[inline]
     fn span_bytes(&self, span: OutlineSpan) -> &'a [u8] {
         span.slice(self.bytes.as_bytes(), &self.outline.text)
+    }
+
+    /// True if the element has exceeded a limit of a [shared](crate::Framer::share) stream. Its content is gone, and so
+    /// are its attributes if they exceed a limit themselves.
+    #[must_use]
+    #[inline]
+    pub fn is_emptied(&self) -> bool {
+        self.outline.is_emptied
     }
 
     /// Local name of the element.

@@ -154,6 +154,7 @@ impl XmlScanner {
     pub(crate) fn begin(&mut self, target: ScanTarget, limits: XmlLimits, origin: u64) {
         self.outline.attributes.clear();
         self.outline.children.clear();
+        self.outline.is_emptied = false;
         self.outline.text.truncate(self.inherited_text);
         self.outline.bindings.truncate(self.outline.inherited);
         for binding in &mut self.outline.bindings {

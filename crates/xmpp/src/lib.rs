@@ -8,12 +8,17 @@
 pub mod limits;
 pub mod ns;
 
+mod devices;
 mod error;
 mod jid;
 mod sm;
 mod stanza;
 mod xep_0175_guests;
 
+pub use devices::{
+    device_name, has_device_name, is_resource_id, is_unnamed_resource, resource_id, tag_address,
+    unnamed_resource,
+};
 pub use error::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 pub use jid::{
     BareJid, FullJid, Jid, JidError, PasswordError, folded, legacy_localpart, lowercase,

@@ -1,6 +1,6 @@
 //! Groups of the directory appear on contact lists.
 
-use super::slapd::{Slapd, delete, dn, group, lock, user_entry, user_entry_with};
+use super::slapd::{Slapd, delete, dn, group, lock, set_members, user_entry, user_entry_with};
 use super::*;
 
 /// Waits until Juliet has these contacts, each as `localpart/name/groups`.
@@ -35,7 +35,7 @@ fn nested_groups_become_contacts() {
         group(inner, &[&dn("nurse"), outer]),
     ];
     let slapd = Slapd::start("", &entries.concat());
-    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let server = start(&settings(&slapd, NO_ROUNDS, WITH_ROOMS));
     let mut juliet = log_in(&server, "juliet", PASSWORD).unwrap();
     expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet", "tybalt/Dear tybalt/House Capulet"]);
     eventually(|| run_command(&server, "room show house-capulet@rooms.DOMAIN"), Result::is_ok).unwrap();
@@ -67,7 +67,7 @@ fn locked_member_keeps_rank_and_restriction() {
     let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat()
         + &group(interns, &[&dn("juliet"), &dn("nurse")]);
     let slapd = Slapd::start("", &entries);
-    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let server = start(&settings(&slapd, NO_ROUNDS, WITH_ROOMS));
     let run = |command: &str| run_command(&server, command);
     run("group change interns@DOMAIN --restricted").unwrap();
     eventually(|| run("room affiliate interns@rooms.DOMAIN nurse@DOMAIN owner"), Result::is_ok).unwrap();
@@ -80,10 +80,7 @@ fn locked_member_keeps_rank_and_restriction() {
     slapd.change(&lock("nurse", false));
     let mut nurse = log_in(&server, "nurse", PASSWORD).unwrap();
     expect_contacts(&mut juliet, &["nurse/Dear nurse/Interns"]);
-    nurse
-        .try_send(&format!("<message to='romeo@{DOMAIN}' type='chat'><body>hello</body></message>"))
-        .unwrap();
-    receive(&mut nurse, "forbidden");
+    expect_refusal(&mut nurse, "romeo");
     let owner = serde_json::json!({ "jid": format!("nurse@{DOMAIN}"), "affiliation": "owner" });
     assert!(run("room show interns@rooms.DOMAIN").unwrap()["people"].as_array().unwrap().contains(&owner));
 
@@ -101,7 +98,7 @@ fn next_class_does_not_get_the_history_and_the_former_one_keeps_its_restriction(
     let class = "cn=6a,ou=groups,dc=test";
     let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat() + &group(class, &[&dn("juliet")]);
     let slapd = Slapd::start("", &entries);
-    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let server = start(&settings(&slapd, NO_ROUNDS, WITH_ROOMS));
     let run = |command: &str| run_command(&server, command).unwrap();
     let hides_history = || run("room show 6a@rooms.DOMAIN")["settings"]["hidehistory"].clone();
     let expect_kept_restriction = |name: &str| {
@@ -112,7 +109,13 @@ fn next_class_does_not_get_the_history_and_the_former_one_keeps_its_restriction(
     let before = hides_history();
 
     slapd.change(&format!("dn: {class}\nchangetype: modify\nreplace: member\nmember: {}\n\n", dn("romeo")));
-    sync(&server);
+    let preview = run("ldap sync DOMAIN --dry-run");
+    assert!(
+        preview["warnings"][0].as_str().unwrap().contains("the restriction stays for 1 account"),
+        "{preview}"
+    );
+    assert_eq!(preview["consequences"][0]["cohorts"][0]["people"][0], format!("juliet@{DOMAIN}"));
+    assert_eq!(sync(&server)["consequences"], preview["consequences"]);
     expect_room(&server, "6a", "romeo");
     assert_ne!(hides_history(), before);
     expect_kept_restriction("juliet");
@@ -121,6 +124,45 @@ fn next_class_does_not_get_the_history_and_the_former_one_keeps_its_restriction(
     slapd.change(&(format!("dn: {class}\nchangetype: delete\n\n") + &group(class, &[&dn("romeo")])));
     assert_eq!(names(&sync(&server), "groups_removed"), ["6a"]);
     expect_kept_restriction("romeo");
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
+fn sync_warns_of_a_restriction_that_begins_and_of_a_lost_owner() {
+    let [board, class] = ["board", "6a"].map(|name| format!("cn={name},ou=groups,dc=test"));
+    let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat()
+        + &group(&board, &[&dn("juliet"), &dn("nurse")])
+        + &group(&class, &[&dn("romeo")]);
+    let slapd = Slapd::start("", &entries);
+    let server = start(&settings(&slapd, NO_ROUNDS, WITH_ROOMS));
+    let run = |command: &str| run_command(&server, command).unwrap();
+    run("group change 6a@DOMAIN --restricted");
+    expect_people(&server, "board", &["juliet member", "nurse member"]);
+    run("room affiliate board@rooms.DOMAIN nurse@DOMAIN owner");
+
+    slapd.change(&(set_members(&board, &["juliet"]) + &set_members(&class, &["nurse", "romeo"])));
+    for command in ["ldap sync DOMAIN --dry-run", "ldap sync DOMAIN", "ldap status DOMAIN"] {
+        let warnings = run(command)["warnings"].to_string();
+        assert!(
+            warnings.contains("a restriction begins") && warnings.contains("loses its last owner"),
+            "{warnings}"
+        );
+    }
+    expect_refusal(&mut log_in(&server, "nurse", PASSWORD).unwrap(), "juliet");
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
+fn person_outside_the_base_is_no_nested_group() {
+    let posix = "objectClass: posixAccount\nuidNumber: 1\ngidNumber: 100\nhomeDirectory: /\n";
+    let director = user_entry_with("director", posix).replace("ou=people,", "");
+    let board = group("cn=board,ou=groups,dc=test", &[&dn("juliet"), "cn=Dear director,dc=test"]);
+    let entries = ["juliet", "intern"].map(|name| user_entry_with(name, posix)).concat() + &director + &board;
+    let slapd = Slapd::start("", &entries);
+    let schema = "preset = 'posixGroup'\nmember_attribute = 'member'\ngroup_filter = '(cn=*)'";
+    let server = start(&settings(&slapd, NO_ROUNDS, &format!("{schema}\n{WITH_ROOMS}")));
+    assert_eq!(names(&sync(&server), "groups"), ["board (1)"]);
+    expect_room(&server, "board", "juliet");
 }
 
 #[test]
@@ -143,9 +185,7 @@ fn posix_groups_have_their_primary_members() {
 /// Waits until the room of a group has only the person with this name.
 #[track_caller]
 fn expect_room(server: &StandaloneServer, id: &str, name: &str) {
-    let expected = serde_json::json!([{ "jid": format!("{name}@{DOMAIN}"), "affiliation": "member" }]);
-    let room = || run_command(server, &format!("room show {id}@rooms.DOMAIN"));
-    eventually(room, |room| room.as_ref().is_ok_and(|room| room["people"] == expected)).unwrap();
+    expect_people(server, id, &[&format!("{name} member")]);
 }
 
 #[test]
@@ -154,7 +194,7 @@ fn room_follows_the_entry_not_its_name() {
     let of = |name: &str, member: &str| group(&format!("cn={name},ou=groups,dc=test"), &[&dn(member)]);
     let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat() + &of("Sales", "juliet");
     let slapd = Slapd::start("", &entries);
-    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let server = start(&settings(&slapd, NO_ROUNDS, WITH_ROOMS));
     let moves = |from: &str, name: &str, parent: &str| {
         slapd.change(&format!(
             "dn: {from},dc=test\nchangetype: modrdn\nnewrdn: cn={name}\ndeleteoldrdn: 1\nnewsuperior: {parent}\n\n"

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
 
+mod absence;
 mod groups;
+mod hidden;
 mod logins;
 mod rounds;
 mod slapd;
@@ -20,6 +22,8 @@ const PASSWORD: &str = "pencil-8f3a1c";
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// After the first round, only the test starts one.
 const NO_ROUNDS: &str = "recheck_seconds = 3600";
+
+const WITH_ROOMS: &str = "group_base = 'ou=groups,dc=test'\ngroup_rooms = true";
 
 /// The settings of a host. `login` and `ldap` are more lines for these tables.
 fn settings(slapd: &Slapd, login: &str, ldap: &str) -> String {
@@ -76,6 +80,30 @@ fn outcome(server: &dyn TestServer, name: &str, password: &str) -> String {
     let Err(error) = log_in(server, name, password) else { return "success".to_owned() };
     let conditions = ["not-authorized", "internal-server-error", "account-disabled"];
     conditions.into_iter().find(|condition| error.contains(condition)).map_or(error.clone(), str::to_owned)
+}
+
+/// Checks that a restriction refuses the client's message to the account with this name.
+fn expect_refusal(client: &mut TestClient, name: &str) {
+    client
+        .try_send(&format!("<message to='{name}@{DOMAIN}' type='chat'><body>hello</body></message>"))
+        .unwrap();
+    receive(client, "forbidden");
+}
+
+/// Waits until the room of a group has exactly these people, each as `name affiliation`.
+#[track_caller]
+fn expect_people(server: &StandaloneServer, id: &str, expected: &[&str]) {
+    let people = || {
+        let room = run_command(server, &format!("room show {id}@rooms.DOMAIN")).ok()?;
+        let person = |person: &Value| {
+            let [jid, affiliation] = ["jid", "affiliation"].map(|field| person[field].as_str().unwrap());
+            format!("{} {affiliation}", jid.split('@').next().unwrap())
+        };
+        let mut people: Vec<String> = room["people"].as_array().into_iter().flatten().map(person).collect();
+        people.sort();
+        Some(people)
+    };
+    eventually(people, |people| people.as_ref().is_some_and(|people| people == expected));
 }
 
 /// Reads until a stanza contains this text.

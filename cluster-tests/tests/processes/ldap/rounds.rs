@@ -88,7 +88,7 @@ fn suspicious_listings_disable_no_account() {
     slapd.change(&(each(1..15, remove) + &each(30..521, remove) + &lock("p015", true)));
     let preview = run_command(&server, "ldap sync DOMAIN --dry-run").unwrap();
     assert_eq!((names(&preview, "disabled").len(), accounts(&server)), (16, (30, 0)));
-    assert_fails(run_command(&server, "ldap sync DOMAIN"), "would disable 16 of 30");
+    assert_fails(run_command(&server, "ldap sync DOMAIN"), "would disable 15 of 30");
     assert!(is_disabled(&server, "p015") && accounts(&server) == (30, 1));
     run_command(&server, "ldap sync DOMAIN --force").unwrap();
     assert_eq!(accounts(&server), (30, 16));
@@ -96,6 +96,19 @@ fn suspicious_listings_disable_no_account() {
     slapd.change(&each(15..30, remove));
     assert_fails(run_command(&server, "ldap sync DOMAIN --force"), "nobody below");
     assert_eq!(accounts(&server), (30, 16));
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
+fn dry_run_does_not_promise_the_account_of_an_erased_person() {
+    let slapd = Slapd::start("", &["juliet", "romeo"].map(user_entry).concat());
+    let server = start(&settings(&slapd, NO_ROUNDS, ""));
+    sync(&server);
+    run_command(&server, "user delete romeo@DOMAIN --everywhere --yes").unwrap();
+    slapd.change(&user_entry("tybalt"));
+    let preview = run_command(&server, "ldap sync DOMAIN --dry-run").unwrap();
+    assert_eq!(names(&preview, "created"), ["tybalt"]);
+    assert_eq!(preview["problems"], sync(&server)["problems"]);
 }
 
 #[test]

@@ -12,12 +12,16 @@ use tempfile::TempDir;
 
 use super::{PASSWORD, TIMEOUT};
 
-/// It accepts a name with an empty password, as some real servers do. Only `cn=unlimited` may list more than 500.
+/// It accepts a name with an empty password, as some real servers do. Only `cn=unlimited` may list more than 500. Like a
+/// hardened Active Directory, it hides `userAccountControl` from the members of `cn=hardened`.
 const SETTINGS: &str = "\
 include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/nis.schema
 include /etc/ldap/schema/inetorgperson.schema
+attributetype ( 1.3.6.1.4.1.32473.1.1 NAME 'userAccountControl' EQUALITY integerMatch \
+    SYNTAX 1.3.6.1.4.1.1466.115.121.1.27 SINGLE-VALUE )
+objectclass ( 1.3.6.1.4.1.32473.2.1 NAME 'user' AUXILIARY MUST userAccountControl )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload ppolicy
@@ -31,7 +35,11 @@ rootpw admin
 directory .
 dbnosync
 limits dn.exact=cn=unlimited,dc=test size.prtotal=unlimited
+access to attrs=userPassword by anonymous auth
+access to attrs=userAccountControl by group=cn=hardened,dc=test none by * read
+access to * by * read
 overlay ppolicy
+ppolicy_default cn=policy,dc=test
 ";
 
 pub(super) struct Slapd {
@@ -53,6 +61,9 @@ impl Slapd {
         for unit in ["people", "groups"] {
             all += &format!("dn: ou={unit},dc=test\nobjectClass: organizationalUnit\nou: {unit}\n\n");
         }
+        // Without this policy, a locked person could still bind.
+        all += "dn: cn=policy,dc=test\nobjectClass: device\nobjectClass: pwdPolicy\ncn: policy\n\
+                pwdAttribute: 2.5.4.35\npwdLockout: TRUE\n\n";
         for name in ["limited", "unlimited"] {
             all += &format!(
                 "dn: cn={name},dc=test\nobjectClass: person\ncn: {name}\nsn: x\nuserPassword: searcher\n\n"
@@ -146,6 +157,18 @@ pub(super) fn group(dn: &str, members: &[&str]) -> String {
     let members: String = members.iter().map(|member| format!("member: {member}\n")).collect();
     let name = &dn["cn=".len()..dn.find(',').unwrap()];
     format!("dn: {dn}\nobjectClass: groupOfNames\ncn: {name}\n{members}\n")
+}
+
+/// Gives a group exactly the people with these names.
+pub(super) fn set_members(group: &str, names: &[&str]) -> String {
+    let members: String = names.iter().map(|name| format!("member: {}\n", dn(name))).collect();
+    format!("dn: {group}\nchangetype: modify\nreplace: member\n{members}\n")
+}
+
+/// Moves an entry below another one. It keeps its id.
+pub(super) fn move_below(dn: &str, parent: &str) -> String {
+    let name = &dn[..dn.find(',').unwrap()];
+    format!("dn: {dn}\nchangetype: modrdn\nnewrdn: {name}\ndeleteoldrdn: 1\nnewsuperior: {parent}\n\n")
 }
 
 pub(super) fn delete(dn: &str) -> String {

@@ -2,6 +2,7 @@
 //! again after the server was killed and restarted.
 
 mod desktop;
+mod floods;
 mod large;
 mod members;
 

@@ -251,6 +251,9 @@ impl OutputCheck<'_> {
                 }
                 ("message.received", Some(account), _) => is_of(account) && secret.keepers.contains(&account),
                 ("message.offline", Some(account), _) => is_of(account) && secret.notified.contains(&account),
+                ("contact.requested", Some(account), _) => {
+                    is_of(account) && secret.readers.contains(&account)
+                }
                 ("room.message" | "room.subject", ..) => is_in_room && is_own_room,
                 ("room.message.offline", ..) => {
                     is_in_room

@@ -56,7 +56,7 @@ impl AccountListener for AccountName {
         match fact {
             AccountFact::ProfileChanged if account.assigned.is_none() => account.schedule_update(),
             AccountFact::NodesReplaced(_) => account.forget_sent(),
-            AccountFact::BlocklistChanged(addresses) => account.exchange_names(|contact| {
+            AccountFact::BlocklistChanged { addresses, .. } => account.exchange_names(|contact| {
                 addresses.contains(contact.as_str()) || addresses.contains(contact.domain())
             }),
             AccountFact::RestrictionChanged => account.exchange_names(|_| true),

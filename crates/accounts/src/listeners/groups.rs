@@ -51,6 +51,7 @@ impl AccountListener for AccountGroups {
     fn on_fact(account: &mut AccountGroupsView<'_>, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Created | AccountFact::Imported => account.report_creation(),
+            AccountFact::CreatedRestricted => account.keep_restriction(true),
             AccountFact::Removing { .. } => account.report_removal(),
             AccountFact::MemberStateChanged
             | AccountFact::ProfileChanged
@@ -90,7 +91,7 @@ impl AccountListener for AccountGroups {
     }
 
     fn export(record: &StoredRecord) -> Vec<TransferRecord> {
-        let is_kept = |groups: GroupMemberships| groups.keeps_restriction();
+        let is_kept = |groups: GroupMemberships| groups.has_former_restriction();
         if &*record.key == ACCOUNT_RECORD && stored::decode(&record.value).is_some_and(is_kept) {
             return vec![TransferRecord::Restricted];
         }
@@ -183,8 +184,8 @@ fn check_update(
 }
 
 /// The parts of a membership that decide what a restricted account reaches.
-fn reach_of(membership: &GroupMembership) -> (bool, bool, Option<&str>) {
-    (membership.is_restricted, membership.is_automatic, membership.room.as_deref())
+fn reach_of(membership: &GroupMembership) -> (bool, bool, bool, Option<&str>) {
+    (membership.is_restricted, membership.is_automatic, membership.is_dormant, membership.room.as_deref())
 }
 
 /// Adds or renames the bookmark of the group's room, if that is due. One that the user has removed does not come back.

@@ -194,8 +194,8 @@ impl RoomMembershipsView<'_> {
     /// Tells these rooms that the account is removed.
     fn leave(&mut self, rooms: Vec<Box<str>>) {
         let rooms = rooms.iter().filter_map(|room| BareJid::parse(room).ok());
-        let notice =
-            |room: BareJid| (EntityKey::Room(room.clone()), RoomUserRemoval {}.to_message(self.jid(), &room));
+        let removal = RoomUserRemoval { is_imported_only: false };
+        let notice = |room: BareJid| (EntityKey::Room(room.clone()), removal.to_message(self.jid(), &room));
         let notices: Vec<_> = rooms.map(notice).collect();
         self.post(notices);
     }

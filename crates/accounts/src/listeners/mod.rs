@@ -4,6 +4,7 @@
 //! The list is a macro, so that a call to a listener that does nothing costs nothing.
 
 pub(crate) mod account_name;
+pub(crate) mod archive_coverage;
 pub(crate) mod authorship;
 pub(crate) mod block_lists;
 pub(crate) mod components;
@@ -19,6 +20,7 @@ pub(crate) mod repeated_invitations;
 pub(crate) mod reports;
 pub(crate) mod scripts;
 pub(crate) mod subscriptions;
+pub(crate) mod temporary_subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
 pub(crate) mod xep_0065_proxy;
@@ -37,6 +39,8 @@ macro_rules! each_of_account {
             groups::AccountGroups,
             memberships::RoomMemberships,
             name_changes::NameChangeListener,
+            // Before PEP, which handles the requests to the account's own nodes.
+            temporary_subscriptions::TemporarySubscriptions,
             pep::PepListener,
             // Before the trace, which shows whether a message has woken a phone.
             push::PushListener,
@@ -52,6 +56,7 @@ macro_rules! each_of_account {
             xep_0065_proxy::BytestreamProxyListener,
             xep_0452_mentions::AccountMentions,
             erased_names::ErasedNames,
+            archive_coverage::CoverageListener,
             // Last, since it reads what the others send.
             authorship::Authorship,
         )

@@ -18,6 +18,7 @@ impl AccountListener for NameChangeListener {
                 | AccountFact::Removed
                 | AccountFact::ImportBatchEnd
                 | AccountFact::ProfileChanged
+                | AccountFact::AssignedNameChanged
         );
         if is_change && !is_guest(account.jid()) {
             let notice = NameChangeNotice {}.to_iq().with_from(account.jid().to_jid());

@@ -1,6 +1,7 @@
 //! The facts that an account reports to its listeners. A client is identified by its index among
 //! [`AccountView::clients`](super::AccountView::clients).
 
+use super::contacts::SubscriptionChange;
 use super::iq::IqRequest;
 use std::collections::BTreeSet;
 use stentor_engine::{ForwardOutcome, LogId, StoredRecord};
@@ -16,6 +17,8 @@ use stentor_xmpp::{BareJid, Jid, Stanza};
 pub(crate) enum AccountFact<'a> {
     /// The account is new. An imported one is not.
     Created,
+    /// The account that was just created belongs into a restricted group, which has yet to add it.
+    CreatedRestricted,
     /// An import has created the account.
     Imported,
     /// The account was disabled, or enabled.
@@ -45,6 +48,8 @@ pub(crate) enum AccountFact<'a> {
     ClientExpiring(&'a str),
     /// The client with this name has ended its stream, or was told to.
     ClientEnded(&'a str),
+    /// A resource has ended for any reason, and its stream cannot be resumed.
+    ResourceEnded,
     /// The clients that have survived a crash are known, and rooms are about to learn that the others are gone. It can
     /// be emitted more than once.
     SurvivorsKnown,
@@ -62,8 +67,12 @@ pub(crate) enum AccountFact<'a> {
     PresenceReceived(&'a Stanza),
     /// This domain can be reached again. Its presence may have been lost.
     DomainReachable(&'a str),
+    /// A client from before a restart shows these clients of contacts on other servers, which may have gone since.
+    RemoteClientsRestored(&'a [Jid]),
     /// The roster's item of this contact is about to change.
     RosterChanging(&'a BareJid),
+    /// The user's own subscriptions with a contact change. Groups and imports do not emit this.
+    SubscriptionChanged(&'a SubscriptionChange<'a>),
     /// Clients are about to get this roster push.
     RosterChanged(&'a Element),
     /// The account sees the presence of this contact from now on.
@@ -72,8 +81,8 @@ pub(crate) enum AccountFact<'a> {
     Approved(&'a BareJid),
     /// The addresses in this request were blocked.
     Blocked(&'a IqRequest<'a>),
-    /// These addresses were blocked or unblocked.
-    BlocklistChanged(&'a BTreeSet<Box<str>>),
+    /// These addresses were added to the block list, or removed from it. Imports do not emit this.
+    BlocklistChanged { addresses: &'a BTreeSet<Box<str>>, is_blocked: bool },
     /// A restriction has begun or ended, or has got other groups.
     RestrictionChanged,
     /// The account has sent a message to somebody else. `id` is its entry, if it is stored.
@@ -92,6 +101,8 @@ pub(crate) enum AccountFact<'a> {
     Erased(LogId),
     /// An operator, a ban or the retention has removed entries from the log. Their chats are not known.
     Pruned,
+    /// An operator or the retention has removed entries up to this one, which may be sent messages.
+    Truncated(LogId),
     /// The inbox has stored a message, and has delivered it where possible.
     Stored(LogId, &'a LogEntry),
     /// A stanza was handed to clients, and is not stored.

@@ -113,6 +113,11 @@ pub(crate) trait AccountListener: Default + Send + 'static {
         Vec::new()
     }
 
+    /// The clients of contacts on other servers that it knows to be available.
+    fn remote_clients(&self) -> Vec<&Jid> {
+        Vec::new()
+    }
+
     /// True if it has records in this collection, which others may then read.
     fn stores(&self, _: Collection) -> bool {
         false
@@ -318,6 +323,13 @@ impl<'a> AllListeners<'a> {
     pub(crate) fn wakeable(self) -> Vec<WakeableClient<'a>> {
         let mut all = Vec::new();
         each!(L => all.extend(self.0.get().into_iter().flat_map(L::wakeable)));
+        all
+    }
+
+    /// The available clients of contacts on other servers.
+    pub(crate) fn remote_clients(self) -> Vec<&'a Jid> {
+        let mut all = Vec::new();
+        each!(L => all.extend(self.0.get().into_iter().flat_map(L::remote_clients)));
         all
     }
 

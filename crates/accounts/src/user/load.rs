@@ -2,7 +2,7 @@
 
 use super::account::{AccountMetadata, REVOKED_SESSIONS};
 use super::contacts::RosterItem;
-use super::messages::{BACKEND_RECORD, DELIVERED_RECORD};
+use super::messages::{BACKEND_RECORD, DELIVERED_RECORD, SENT_NOTIFICATIONS_RECORD};
 use super::timer::{ATTACHMENT_BITS, UserTimer};
 use super::{FEATURES, User};
 use serde_json::Value;
@@ -16,6 +16,7 @@ use stentor_entity_core::account_model::status::GENERATION;
 use stentor_entity_core::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord, SUSPENDED};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::delivery::{DedupKey, OutgoingMessage, SEEN, SENT};
+use stentor_entity_core::mutes::MUTED;
 use stentor_entity_core::state::stored::{self, ROWS_MAX};
 use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 
@@ -144,6 +145,10 @@ impl User {
                         self.delivery.forget_dedup_key(dedup_key);
                     }
                 }
+                if let Some(sent) = state.iter().find(|record| &*record.key == SENT_NOTIFICATIONS_RECORD) {
+                    self.inbox.outcomes.recover(&sent.value);
+                }
+                self.apply_blocks_to_inbox();
                 self.load_online(&online);
                 if let Some(QueryResult::Records(suspended)) = next() {
                     self.load_suspended(now, &suspended, effects);
@@ -181,6 +186,7 @@ impl User {
                     }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),
+                MUTED => self.mute = stored::decode(&record.value),
                 BACKEND_RECORD => self.inbox.has_backend = true,
                 REVOKED_SESSIONS => self.recover_revoked_sessions(&record.value, effects),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),

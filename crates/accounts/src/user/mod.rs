@@ -51,12 +51,13 @@ use stentor_engine::{
 use stentor_entity_core::account_model::DisabledRecord;
 use stentor_entity_core::archive::{ArchiveExpiry, ArchiveIdCipher};
 use stentor_entity_core::delivery::{ReliableDelivery, SettledEntry};
+use stentor_entity_core::mutes::MuteRecord;
 use stentor_entity_core::state::lazy_box::LazyBox;
 use stentor_entity_core::state::{ListenerStates, ParkedStanzas, PendingQueries};
 use stentor_entity_core::{HostProfile, Hosts};
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
-pub(crate) use contacts::bare_presence;
+pub(crate) use contacts::{RosterSubscription, SubscriptionActor, SubscriptionChange, bare_presence};
 pub(crate) use fact::{AccountFact, FilterStage};
 pub(crate) use feature::IqTarget;
 pub(crate) use feature::ProtocolFeature;
@@ -65,7 +66,7 @@ pub(crate) use iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, re
 pub(crate) use listener::{
     AccountListener, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
-pub(crate) use messages::{is_marker, sender_ids};
+pub(crate) use messages::{is_marker, must_store, sender_ids};
 pub(crate) use notifications::ACK_TIMEOUT;
 pub(crate) use reach::named_author;
 pub(crate) use received::FilterStep;
@@ -102,16 +103,22 @@ pub struct User {
     is_closed: bool,
     /// True from a reload that seals or unseals somebody whom a client sees, until the next event.
     are_seals_changed: bool,
+    /// The earlier settings, from a change of the blocked servers until the next event.
+    hosts_before_blocks: Option<Arc<Hosts>>,
     /// `None` if the account does not exist. Then everything is refused.
     account: Option<AccountMetadata>,
     /// An operator has disabled the account.
     disabled: Option<Box<DisabledRecord>>,
+    /// Set while an operator's mute lasts.
+    mute: Option<Box<MuteRecord>>,
     /// In a cluster: the sessions that may not attach again.
     revoked_sessions: Option<Box<account::RevokedSessions>>,
     /// Set if an operator has given the account a role (XEP-0133). The role may have ended.
     role: Option<Box<stentor_entity_core::account_model::status::RoleScope>>,
     /// Set if the account was imported, or is being imported.
     imported: Option<Box<stentor_entity_core::transfer::ImportState>>,
+    /// Set while the name has no account, if imported data mentions it.
+    dormant_rights: Option<Box<stentor_entity_core::account_model::DormantRights>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
     receipts: Option<Box<stentor_entity_core::submission::RecentReceipts>>,
     roster: Roster,
@@ -147,7 +154,6 @@ pub struct User {
     preferences: Option<Box<ArchivePreferences>>,
     uncopied: LazyBox<UncopiedMessages>,
     latest_notifications: LazyBox<LatestNotifications>,
-    open_requests: LazyBox<boundaries::UnansweredIqRequests>,
     /// Tokens of people whom the user has invited (XEP-0379).
     preauth_tokens: LazyBox<PreauthTokens>,
     /// Streams that have ended.
@@ -173,6 +179,7 @@ impl Entity for User {
         let user = Self {
             is_closed: hosts.is_closed(jid.domain()),
             are_seals_changed: false,
+            hosts_before_blocks: None,
             key,
             epoch,
             jid,
@@ -180,9 +187,11 @@ impl Entity for User {
             host,
             account: None,
             disabled: None,
+            mute: None,
             revoked_sessions: None,
             role: None,
             imported: None,
+            dormant_rights: None,
             receipts: None,
             roster: Roster::default(),
             resources: Vec::new(),
@@ -206,7 +215,6 @@ impl Entity for User {
             preferences: None,
             uncopied: LazyBox::default(),
             latest_notifications: LazyBox::default(),
-            open_requests: LazyBox::default(),
             preauth_tokens: LazyBox::default(),
             streams: BTreeMap::new(),
             queries: PendingQueries::default(),
@@ -229,6 +237,7 @@ impl Entity for User {
         if self.is_unreadable {
             return self.reject_unavailable(event, effects);
         }
+        self.end_expired_mute(now, effects);
         match &event {
             EntityEvent::MemberLost { .. } => self.recheck_remote_rooms(now, None, effects),
             // Chats go before the notifications of nodes.
@@ -247,6 +256,9 @@ impl Entity for User {
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.are_seals_changed |= self.has_other_seals(hosts);
+        if !hosts.blocks_same_servers(&self.hosts) {
+            self.hosts_before_blocks.get_or_insert_with(|| Arc::clone(&self.hosts));
+        }
         self.host = hosts.get(self.jid.domain()).cloned();
         self.is_closed = hosts.is_closed(self.jid.domain());
         self.hosts = Arc::clone(hosts);
@@ -305,6 +317,7 @@ impl Entity for User {
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
             && !self.inbox.absence.is_watching
+            && !self.inbox.outcomes.is_watching()
             && self.delivery.settled_count() == 0
             && FEATURES.iter().all(|feature| (feature.is_idle)(self))
     }
@@ -344,9 +357,11 @@ impl User {
         self.apply_seals(now, effects);
         self.respond_to_room_pings(effects);
         self.bounce_rejected(now, effects);
+        self.drop_excess_held_back(effects);
         self.end_streams_with_gap(now, effects);
         self.check_sleeping_clients(now, effects);
         self.emit(now, AccountFact::EventEnd { is_reattaching: self.reattach.is_some() }, effects);
+        self.report_outcomes(now, effects);
         self.watch_absence(now, effects);
         self.settle_lazily(now, effects);
         self.update_backpressure(now, effects);
@@ -376,6 +391,7 @@ impl User {
 
     fn dispatch_event(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         self.withdraw_expired(now, effects);
+        self.follow_server_blocks(effects);
         let Some(event) = self.pass_or_park(event, effects) else { return };
         match event {
             EntityEvent::Session(session, FromSession::AckRequest { attachment })

@@ -100,7 +100,7 @@ impl User {
     }
 
     fn is_blocked_or_banned(&self, person: &Jid) -> bool {
-        self.is_blocked(person) || self.hosts.is_banned(person.bare(), self.jid.domain())
+        self.refuses_sender(person) || self.hosts.is_banned(person.bare(), self.jid.domain())
     }
 
     /// Refuses a request to a device, such as a call, that a room passes on for a blocked or banned person. The room

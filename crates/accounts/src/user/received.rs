@@ -7,7 +7,7 @@ use super::iq::RequestOrigin;
 use super::messages::{AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery};
 use super::sessions::StanzaSource;
 use super::{AccountFact, FilterStage, User};
-use crate::user::messages::must_store;
+use crate::user::messages::{is_ordinary_notification, must_store};
 use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, ForwardOutcome, Now};
@@ -76,6 +76,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (MESSAGE, User::handle_settle_request),
     (MESSAGE, User::handle_forwards_settled),
     (MESSAGE, User::handle_invitation_end),
+    (MESSAGE, User::handle_withdrawal),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::First, received, effects)),
     (ANY | ROOM_LOG, User::apply_guards),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::Guarded, received, effects)),
@@ -85,11 +86,12 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (MESSAGE, User::filter_given_subscription),
     (MESSAGE, |user, received, effects| user.filter_incoming(FilterStage::Admitted, received, effects)),
     (MESSAGE, User::store_late_error),
-    (MESSAGE, User::store_notification),
+    (MESSAGE, User::store_local_notification),
     // After the reliable messages of rooms and nodes, which a domain needs when it is opened again.
     (ANY | ROOM_LOG, User::reject_if_closed),
     (PRESENCE, User::handle_presence_overflow),
     (MESSAGE | PRESENCE, User::filter_by_actor),
+    (MESSAGE, User::store_remote_notification),
     (IQ, User::filter_relayed_request),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::Last, received, effects)),
     (IQ, User::handle_list_ping),
@@ -141,6 +143,12 @@ impl User {
             is_logged: tail != self.delivery.tail(),
         };
         self.emit(received.now, decided, effects);
+        if received.is_reliable
+            && outcome == ForwardOutcome::Accepted
+            && self.inbox.newest_notification <= tail
+        {
+            self.delivery.report_unstored(received.now, &self.hosts, received.stanza, false, effects);
+        }
         if !received.is_reliable
             && let ForwardOutcome::Rejected(error) = &outcome
         {
@@ -283,6 +291,11 @@ impl User {
 
     fn receive_message(&mut self, received: ReceivedStanza<'_>, effects: &mut Effects) -> ForwardOutcome {
         let ReceivedStanza { now, stanza, is_reliable, .. } = received;
+        if let Some(tag) = self.notified_tag(stanza) {
+            self.deliver_to_tag(tag, stanza, effects);
+            self.emit(now, AccountFact::DeliveredTransient(stanza), effects);
+            return ForwardOutcome::Accepted;
+        }
         let (delivery, index) = self.delivery_decision(stanza);
         match delivery {
             DeliveryDecision::Reject => return rejected(StanzaCondition::ServiceUnavailable),
@@ -300,7 +313,11 @@ impl User {
         }
         let decision = self.message_handling(StanzaDirection::Received, stanza);
         if is_reliable || delivery == DeliveryDecision::Offline {
-            if !self.has_capacity_for(delivery, stanza)
+            if is_ordinary_notification(stanza) {
+                if !self.admit_notification(now, delivery, stanza, effects) {
+                    return ForwardOutcome::Accepted;
+                }
+            } else if !self.has_capacity_for(delivery, stanza)
                 && !self.evict_from_inbox(now, stanza, decision.is_archived, effects)
             {
                 self.report_full_inbox(effects);
@@ -315,11 +332,9 @@ impl User {
             } else {
                 TargetResources::Any
             };
-            self.store_and_deliver(
-                now,
-                LogEntry::new(now, EntryDirection::In(targets), stanza.clone()),
-                effects,
-            );
+            let mut entry = LogEntry::new(now, EntryDirection::In(targets), stanza.clone());
+            entry.relayed_author = self.record_relayed_author(received, effects);
+            self.store_and_deliver(now, entry, effects);
             return ForwardOutcome::Accepted;
         }
         let bytes = stanza.to_bytes();
@@ -340,6 +355,26 @@ impl User {
         }
         self.report_transient(now, stanza, effects);
         ForwardOutcome::Accepted
+    }
+
+    /// The tag in the address of a node's notification that is not durable, if a client has that tag.
+    fn notified_tag<'a>(&self, stanza: &'a Stanza) -> Option<&'a str> {
+        if stanza.message_type() != MessageType::Headline {
+            return None;
+        }
+        let name = stanza.to()?.resource()?;
+        let is_tag =
+            self.resources.iter().any(|resource| resource.name() != name && resource.has_device_name(name));
+        (is_tag && stanza.has_child("event", ns::PUBSUB_EVENT)).then_some(name)
+    }
+
+    fn deliver_to_tag(&mut self, tag: &str, notification: &Stanza, effects: &mut Effects) {
+        let bytes = notification.to_bytes();
+        for index in 0..self.resources.len() {
+            if self.resources.get(index).is_some_and(|resource| resource.has_device_name(tag)) {
+                self.deliver_transient(index, notification, bytes.clone(), StanzaSource::Transient, effects);
+            }
+        }
     }
 
     /// Delivers a message that is not stored to the resource at `index`.
@@ -412,7 +447,7 @@ impl User {
             // since only the server changes rosters.
             (AddressMatch::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
                 if is_request {
-                    self.expect_response(stanza);
+                    self.expect_response(index, stanza, effects);
                 }
                 self.reply(index, stanza, effects);
                 self.emit(now, AccountFact::DeliveredTransient(stanza), effects);

@@ -159,7 +159,8 @@ impl User {
             return self.reject(index, &stanza, condition, effects);
         }
         let refusal = self.check_guards(StanzaDirection::Sent, &stanza);
-        if let Some(error) = refusal.or_else(|| self.check_direct_chat(&stanza)) {
+        let refusal = refusal.or_else(|| self.check_direct_chat(index, &stanza));
+        if let Some(error) = refusal.or_else(|| self.filter_muted_client(index, &mut stanza).err()) {
             self.record_uncopied(&stanza);
             return self.reject_message(now, index, &stanza, self.should_store(&stanza), error, effects);
         }

@@ -45,6 +45,8 @@ pub(crate) enum UserTimer {
     RoomCatchUp,
     /// Looks for messages that no client has acknowledged.
     Absence,
+    /// Makes the account look for expired notifications whose outcomes a webhook gets.
+    NotificationExpiry,
     /// Deletes the records of senders that a removed account has left.
     SenderHistory,
     /// Retries the query for a page of the log that could not be read for this attachment.
@@ -96,6 +98,7 @@ impl UserTimer {
             Self::SelfPing => 8,
             Self::RoomCatchUp => 10,
             Self::Absence => 38,
+            Self::NotificationExpiry => 47,
             Self::SenderHistory => 62,
             Self::ReadRetry(attachment) => READ_RETRY | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
@@ -121,6 +124,7 @@ impl UserTimer {
             8 => Self::SelfPing,
             10 => Self::RoomCatchUp,
             38 => Self::Absence,
+            47 => Self::NotificationExpiry,
             62 => Self::SenderHistory,
             INITIAL_PRESENCE.. => Self::InitialPresence(token - INITIAL_PRESENCE),
             SILENCE.. => Self::Silence(token - SILENCE),
@@ -142,8 +146,8 @@ impl User {
             UserTimer::Pace => self.release_backpressure(now, effects),
             UserTimer::Order => self.on_order_timer(now, effects),
             UserTimer::ParkedInput => self.expire_input(now, effects),
-            // Parked stanzas are checked after each event.
-            UserTimer::ParkedRoomStanzas => {}
+            // Parked stanzas and expired notifications are checked at each event.
+            UserTimer::ParkedRoomStanzas | UserTimer::NotificationExpiry => {}
             UserTimer::SettleReceived => self.settle_received(now, effects),
             UserTimer::SettleSent => self.write_settled_sent(now, effects),
             UserTimer::Reattach => self.on_reattach_timeout(now, effects),

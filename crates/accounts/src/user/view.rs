@@ -93,6 +93,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         &self.user.resources
     }
 
+    /// True if the takeover has missed a member, whose sessions may still attach.
+    pub(crate) fn may_clients_attach_late(&self) -> bool {
+        self.user.online.may_attach_late
+    }
+
     pub(crate) fn roster(&self) -> &Roster {
         &self.user.roster
     }
@@ -213,6 +218,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     /// The state of the import that is in progress.
     pub(crate) fn imported(&mut self) -> &mut ImportState {
         self.user.imported.get_or_insert_default()
+    }
+
+    /// True if an import has created the account, or is creating it.
+    pub(crate) fn is_imported(&self) -> bool {
+        self.user.imported.is_some()
     }
 
     /// Queries the store, and continues with the results. Returns false if the listener has too many pending queries.

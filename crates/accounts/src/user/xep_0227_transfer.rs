@@ -1,6 +1,7 @@
 //! XEP-0227 Portable Import/Export Format, version 1.1: the data of an account that moves, and the names that a host
 //! reserves. The crate `import` reads and writes the format itself. Each feature stores its own records.
 
+use super::account::NameHolder;
 use super::contacts::{Blocklist, exported_contact};
 use super::feature::ProtocolFeature;
 use super::messages::{ArchivePreferences, DELIVERED_RECORD, Inbox, PREFERENCES};
@@ -12,10 +13,11 @@ use stentor_auth::{Credential, HashAlgorithm};
 use stentor_engine::{Collection, Effects, LogId, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{ACCOUNT, ROSTER, STATE};
 use stentor_entity_core::account_model::{
-    CREDENTIALS, DISABLED, DisableCause, DisabledRecord, Disabling, REMOVED, ROLE,
+    CREDENTIALS, DISABLED, DisableCause, DisabledRecord, Disabling, FormerUserRecord, REMOVED, ROLE,
 };
 use stentor_entity_core::admin_tasks::reports::OMITTED_REPORTS;
 use stentor_entity_core::archive::ArchiveIdCipher;
+use stentor_entity_core::mutes::{MUTED, OMITTED_MUTES};
 use stentor_entity_core::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
     omitted_script_data, parse_credentials,
@@ -26,7 +28,10 @@ use stentor_transfer::{
 use stentor_xmpp::{BareJid, is_guest, prepare_password};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
-    records: &[(IMPORT_RECORD, |user, record| user.imported = ImportState::recover(record))],
+    records: &[
+        (IMPORT_RECORD, |user, record| user.imported = ImportState::recover(record)),
+        (FormerUserRecord::KEY, User::recover_dormant_rights),
+    ],
     on_removed: |user, _, _| user.imported = None,
     ..ProtocolFeature::named("XEP-0227", "Portable Import/Export Format", "1.1")
 };
@@ -45,6 +50,7 @@ pub static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         ExportStage::Records(ROSTER, exported_contact),
         ExportStage::Omitted(STATE, |record| match &*record.key {
             ROLE => Some("admin roles"),
+            MUTED => Some(OMITTED_MUTES),
             _ => omitted_script_data(record),
         }),
         OMITTED_REPORTS,
@@ -141,6 +147,7 @@ impl Importer for User {
             return;
         }
         self.erase_stored(effects);
+        self.put_dormant_rights(effects);
         self.disabled = None;
         self.roster = Roster::default();
         self.inbox = Inbox::default();
@@ -222,7 +229,7 @@ impl Importer for User {
         let mut suppressed = Vec::new();
         let keys = usable_keys(credentials, if has_provider { &mut suppressed } else { notes });
         if self.account.is_none() {
-            self.create(now, keys.to_json().into(), effects);
+            self.create(now, keys.to_json().into(), NameHolder::Same, effects);
         } else if credentials.is_some() {
             effects.put(ACCOUNT, CREDENTIALS, keys.to_json());
         }
@@ -236,7 +243,8 @@ impl Importer for User {
         }
         if self.inbox.len() > 0 && !self.has_offline_capacity(0) {
             notes.push(
-                "its offline storage is full, so new messages are refused until a client fetches the stored ones"
+                "its offline storage is full, so until a client fetches it, messages of strangers are refused, and \
+                 those of contacts displace the oldest"
                     .to_owned(),
             );
         }

@@ -251,5 +251,5 @@ fn to_stanza_error(error: ControlError) -> StanzaError {
         }
         ControlErrorKind::TimedOut | ControlErrorKind::Fault => StanzaCondition::InternalServerError,
     };
-    StanzaError::new(condition).with_text(error.message)
+    StanzaError::new(condition).with_text(error.to_string())
 }

@@ -15,6 +15,7 @@ use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry
 
 const FORM_TYPE: &str = "http://jabber.org/protocol/admin";
 const ROSTER: &str = "get-user-roster";
+const ONLINE_USERS: &str = "get-online-users-list";
 const LAST_LOGIN: &str = "get-user-lastlogin";
 
 /// A command of the specification.
@@ -93,7 +94,7 @@ pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
         results: &[
             ("ipaddresses", "text-multi", "IP addresses", |user| column(user, "sessions", "peer")),
             ("rostersize", "text-single", "Contacts", |user| number(user, "contacts")),
-            ("onlineresources", "text-multi", "Sessions", |user| column(user, "sessions", "jid")),
+            ("onlineresources", "text-multi", "Sessions", |user| online_sessions(user, "sessions")),
         ],
         ..command("user-stats", "Get User Statistics", "user.show", &[ACCOUNT])
     },
@@ -103,7 +104,7 @@ pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
     },
     StandardCommand {
         results: &[("onlineuserjids", "jid-multi", "Accounts that are online", online)],
-        ..command("get-online-users-list", "Get List of Online Users", "session.list", &[ITEMS_MAX])
+        ..command(ONLINE_USERS, "Get List of Online Users", "session.list", &[ITEMS_MAX])
     },
     StandardCommand {
         fixed_fields: &[("online", "true")],
@@ -224,16 +225,48 @@ fn with_roster(form: &Element, page: &Value) -> Element {
     };
     let result = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "result");
     list(page, "entries")
+        .filter(|contact| !is_set(contact, "is_request_only"))
         .fold(form.children().fold(result, ElementBuilder::child).open("query", ns::ROSTER), item)
         .build()
+}
+
+fn is_set(entry: &Value, flag: &str) -> bool {
+    entry.get(flag).and_then(Value::as_bool) == Some(true)
 }
 
 fn column(output: &Value, key: &str, field: &str) -> Vec<String> {
     list(output, key).filter_map(|entry| Some(entry.get(field)?.as_str()?.to_owned())).collect()
 }
 
+/// The addresses of the sessions under `key`, except those that wait to be resumed.
+fn online_sessions(output: &Value, key: &str) -> Vec<String> {
+    let connected = list(output, key).filter(|session| is_set(session, "is_online"));
+    connected.filter_map(|session| Some(session.get("jid")?.as_str()?.to_owned())).collect()
+}
+
+/// Extends the first page of `session.list` until it has more than `limit` accounts that are online, or all of them.
+/// Sleeping phones can fill many pages.
+async fn online_page(
+    context: &AdminContext,
+    caller: &Caller,
+    mut page: Value,
+    limit: usize,
+) -> OperationResult<Value> {
+    let mut entries = Vec::new();
+    loop {
+        entries.extend(list(&page, "entries").filter(|session| is_set(session, "is_online")).cloned());
+        let has_more = is_set(&page, "has_more");
+        let connected = json!({ "entries": entries, "has_more": has_more });
+        if !has_more || online(&connected).len() > limit.min(CONTROL_PAGE_ENTRIES_MAX) {
+            return Ok(connected);
+        }
+        let input = json!({ "after": column(&page, "entries", "jid").last() });
+        page = context.dispatch(caller, "session.list", input).await?;
+    }
+}
+
 fn online(page: &Value) -> Vec<String> {
-    let sessions = column(page, "entries", "jid");
+    let sessions = online_sessions(page, "entries");
     let mut accounts: Vec<_> =
         sessions.iter().filter_map(|jid| Some(jid.split_once('/')?.0.to_owned())).collect();
     accounts.dedup();
@@ -408,11 +441,11 @@ impl StandardCommand {
                 && is_limited_by_command
                 && error.kind == ControlErrorKind::Forbidden
             {
-                error.message = format!(
+                *error = ControlError::forbidden(format!(
                     "this list changes only accounts of {domain} that have no role beyond that domain; use the \
                      command `{}` for other accounts",
                     entry.metadata.command()
-                );
+                ));
             }
             match outcome {
                 Ok(result) => {
@@ -422,12 +455,15 @@ impl StandardCommand {
                     output = result;
                 }
                 Err(error) if is_single => return Err(error),
-                Err(error) => failures.push(ControlError { message: format!("{subject}{error}"), ..error }),
+                Err(error) => {
+                    let message = format!("{subject}{error}");
+                    failures.push(error.with_message(message));
+                }
             }
         }
         if let Some(first) = failures.first() {
             let lines: Vec<_> = failures.iter().map(ToString::to_string).chain(lines).collect();
-            return Err(ControlError { message: truncate_lines(&lines, false).join("; "), ..first.clone() });
+            return Err(first.clone().with_message(truncate_lines(&lines, false).join("; ")));
         }
         if self.results.is_empty() {
             return Ok(note(&truncate_lines(&lines, false).join("\n")));
@@ -439,6 +475,9 @@ impl StandardCommand {
         }
         let items_max =
             form.value(ITEMS_MAX.name).and_then(|text| text.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
+        if self.node == ONLINE_USERS {
+            output = online_page(context, &caller, output, items_max).await?;
+        }
         let values_of = |(.., values): &ResultField| match self.node {
             ROSTER => accounts.clone(),
             _ => values(&output),

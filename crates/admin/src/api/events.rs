@@ -23,10 +23,20 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
     ("RoomCreated", &["room.created"], "room owner?"),
     ("RoomDestroyed", &["room.destroyed"], "room"),
     ("Item", &["item.published"], "service node item_id? publisher? +xml"),
+    (
+        "NotificationOutcome",
+        &["notification.outcome"],
+        "service node item_id? subscriber outcome may_have_arrived",
+    ),
+    ("NotificationGap", &["notification.gap"], "service node subscriber"),
     ("Pep", &["pep.published"], "account node item_id +xml"),
     ("Account", &["account.created", "account.disabled", "account.enabled", "account.removed"], "account"),
     ("DeviceOnline", &["device.online"], "account resource"),
     ("DeviceOffline", &["device.offline"], "account resource cause"),
+    ("ContactRequested", &["contact.requested"], "account contact direction +status"),
+    ("ContactAccepted", &["contact.accepted"], "account contact direction"),
+    ("ContactEnded", &["contact.ended"], "account contact direction previous actor"),
+    ("ContactBlock", &["contact.blocked", "contact.unblocked"], "account contact"),
     ("Report", &["report.created"], "account reported reason report_id full_report_id +comment"),
     ("Dropped", &["webhook.dropped"], "count"),
     ("Test", &["webhook.test"], "webhook"),
@@ -48,6 +58,7 @@ fn data(fields: &str) -> Value {
         let name = field.trim_matches(['+', '?']);
         let schema = match name {
             "absent" => json!({ "type": "array", "items": { "type": "string" } }),
+            "may_have_arrived" => json!({ "type": "boolean" }),
             "count" => json!({ "type": "integer" }),
             _ if field.ends_with('?') => json!({ "type": ["string", "null"] }),
             _ => json!({ "type": "string" }),

@@ -35,18 +35,19 @@ struct ApiError {
     status: u16,
     kind: Value,
     message: String,
+    retry_seconds: Option<u64>,
 }
 
 impl ApiError {
     fn new(status: u16, kind: &str, message: impl Into<String>) -> Self {
-        Self { status, kind: kind.into(), message: message.into() }
+        Self { status, kind: kind.into(), message: message.into(), retry_seconds: None }
     }
 
     fn into_response(self) -> HttpResponse {
         let mut response = response_builder(self.status);
         match self.status {
             401 => response.insert_header((WWW_AUTHENTICATE, "Bearer")),
-            429 | 503 => response.insert_header((RETRY_AFTER, "1")),
+            429 | 503 => response.insert_header((RETRY_AFTER, self.retry_seconds.unwrap_or(1).to_string())),
             _ => &mut response,
         };
         response.json(json!({ "error": self.message, "kind": self.kind }))
@@ -59,7 +60,12 @@ impl From<ControlError> for ApiError {
             409 if stentor_runtime::is_planted("CHANGE_AN_API_STATUS") => 422,
             status => status,
         };
-        Self { status, kind: json!(error.kind), message: error.message }
+        Self {
+            status,
+            kind: json!(error.kind),
+            message: error.to_string(),
+            retry_seconds: error.retry_seconds,
+        }
     }
 }
 

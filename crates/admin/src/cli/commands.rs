@@ -114,10 +114,9 @@ impl<'a> ParsedCommand<'a> {
                 };
                 let prefix = Some(format!("{word}@"));
                 let accounts = cli_session.call(&user_list::ListUsers {
-                    host: None,
                     prefix,
                     limit: Some(1),
-                    after: None,
+                    ..user_list::ListUsers::default()
                 })?;
                 if let Some(account) = accounts.entries.first() {
                     let message = format!(

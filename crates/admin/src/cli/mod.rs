@@ -13,6 +13,7 @@ pub use commands::{ParsedCommand, add_commands};
 pub use confirmation::ConfirmationTerminal;
 pub use escape::{ControlCharEscaper, escaped, is_hidden};
 pub use journal::journal_prefix;
-pub use output::{CliError, CliErrorKind, CliOutput, duration, plural, table, write};
+pub use output::{CliError, CliErrorKind, CliOutput, duration, table, write};
+pub use stentor_jobs::plural;
 pub use terminal::CliSession;
 pub use vocabulary::{EXAMPLES, command_name};

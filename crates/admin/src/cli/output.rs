@@ -92,7 +92,8 @@ impl From<ControlClientError> for CliError {
 
 impl From<ControlError> for CliError {
     fn from(error: ControlError) -> Self {
-        Self { diagnostics: error.diagnostics, ..Self::new(error.kind, error.message) }
+        let message = error.to_string();
+        Self { diagnostics: error.diagnostics, ..Self::new(error.kind, message) }
     }
 }
 
@@ -235,18 +236,6 @@ pub fn table(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     lines().map(aligned).collect()
 }
 
-/// A count with its noun: `1 message`, `2 messages`, `2 entries`. The noun must have a regular plural.
-pub fn plural(count: impl ToString, noun: &str) -> String {
-    let count = count.to_string();
-    if count == "1" {
-        return format!("1 {noun}");
-    }
-    match noun.strip_suffix('y') {
-        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{count} {stem}ies"),
-        _ => format!("{count} {noun}s"),
-    }
-}
-
 /// Seconds as text, in the two largest units that matter: `3d 4h`, `12m 5s`.
 pub fn duration(seconds: u64) -> String {
     let parts =
@@ -281,14 +270,6 @@ mod tests {
             error.message.starts_with("users.csv: permission denied. Check its permissions"),
             "{error:?}"
         );
-    }
-
-    #[test]
-    fn noun_agrees_with_its_count() {
-        assert_eq!(plural(0, "message"), "0 messages");
-        assert_eq!(plural(1, "message"), "1 message");
-        assert_eq!(plural(2, "entry"), "2 entries");
-        assert_eq!(plural(2, "day"), "2 days");
     }
 
     #[test]

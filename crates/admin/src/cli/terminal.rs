@@ -54,7 +54,10 @@ impl CliSession {
     pub fn call_and_print<O: Operation>(&mut self, operation: &O) -> Result<O::Output, CliError> {
         let output = self.call(operation)?;
         self.output.print(&output, |output| operation.format_output(output))?;
-        Ok(output)
+        match operation.failure(&output) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(output),
+        }
     }
 
     /// Fetches the entries of all pages. `advance` sets the operation to continue after an entry.

@@ -10,14 +10,16 @@ mod time;
 mod typed_address;
 mod username;
 
-pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
+pub use addresses::{
+    AccountJid, AccountOrDomainJid, AddressError, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid,
+};
 pub use disable_cause::DisableCause;
 pub(crate) use disable_cause::cause_parser;
-pub use file::TextFile;
+pub use file::InputFile;
 pub use member::RoomMemberInput;
 pub use password::PasswordInput;
 pub use room_values::RoomValues;
-pub use time::TimeInput;
+pub use time::{EndTimeInput, TimeInput};
 pub(crate) use typed_address::TypedAddress;
 pub use typed_address::exact_address;
 pub(crate) use username::accented_username_for;

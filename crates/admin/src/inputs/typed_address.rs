@@ -6,7 +6,8 @@ use serde_json::Value;
 use stentor_xmpp::BareJid;
 
 use super::AccountJid;
-use crate::{AdminContext, Caller, FieldKind, InputField, OperationEntry, OperationResult};
+use crate::operations::shared::invited_people::invitations_for;
+use crate::{AdminContext, Caller, ControlError, FieldKind, InputField, OperationEntry, OperationResult};
 
 /// The meaning of a typed text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl AdminContext {
     /// Completes the names in the input of a form to addresses in `domain`.
     ///
     /// # Errors
-    /// The store has not responded.
+    /// A word is neither a username nor a domain of this server, or the store has not responded.
     pub async fn complete_addresses(
         &self,
         caller: &Caller,
@@ -100,22 +101,32 @@ impl AdminContext {
                 format!("{name}@{}", self.hosts().muc_domain(domain).unwrap_or(domain))
             }
             TypedAddress::Name(name) => format!("{name}@{domain}"),
-            TypedAddress::NameOrDomain(word) => {
-                let may_be_domain = word.contains('.') || self.host_of(word).is_some();
-                if may_be_domain && !self.is_account_name(caller, word, domain).await? {
-                    word.to_owned()
-                } else {
-                    format!("{word}@{domain}")
-                }
-            }
+            TypedAddress::NameOrDomain(word) => self.person_or_domain(caller, word, domain).await?,
         })
     }
 
-    /// True if the account exists. A limited caller must not learn that of another domain.
-    async fn is_account_name(&self, caller: &Caller, name: &str, domain: &str) -> OperationResult<bool> {
+    /// The address of the person with this username, or else the domain of this server with this name. Any other word
+    /// is refused: it may be a mistyped username as well as a domain, and a wrong guess would look like a success.
+    async fn person_or_domain(&self, caller: &Caller, word: &str, domain: &str) -> OperationResult<String> {
+        let address = format!("{word}@{domain}");
+        if self.is_username(caller, word, domain).await? {
+            return Ok(address);
+        }
+        if self.host_of(word).is_some() {
+            return Ok(word.to_owned());
+        }
+        Err(ControlError::bad_request(format!(
+            "there is no account {address:.160}. Correct the name, type a whole address, or add a final dot \
+             if you mean a domain"
+        )))
+    }
+
+    /// True if an account or an invited person has this name. A limited caller must not learn that of another domain.
+    async fn is_username(&self, caller: &Caller, name: &str, domain: &str) -> OperationResult<bool> {
         let is_visible = caller.domain.as_deref().is_none_or(|own| own == domain);
         match BareJid::new(Some(name), domain) {
-            Ok(account) if is_visible => Ok(self.permits(&account).await?.status.exists),
+            Ok(account) if is_visible => Ok(self.permits(&account).await?.status.exists
+                || !invitations_for(self, &account).await?.is_empty()),
             _ => Ok(false),
         }
     }

@@ -108,15 +108,16 @@ async fn accept(
     });
     let app = app.default_service(web::to(api::handle_not_found));
     let watched = connections.clone();
-    let app = app.wrap_fn(move |request, service| {
+    let app = app.wrap_fn(move |mut request, service| {
         let connections = watched.clone();
         let ends = (local, request.peer_addr().unwrap_or(local));
         connections.set_busy(ends, true);
+        connections.watch_upload(ends, &mut request);
         let response = service.call(request);
         async move {
             let response = response.await;
             connections.set_busy(ends, false);
-            response
+            response.map(|response| response.map_body(|_, body| connections.watch_download(ends, body)))
         }
     });
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
@@ -140,7 +141,7 @@ async fn accept(
         let Some(permit) = connections.try_acquire((local, peer)) else { continue };
         let service = Rc::clone(&service);
         let context = context.clone();
-        spawn(async move {
+        spawn(permit.eviction.clone().or_run(async move {
             let Some(stream) = secure(stream, security, &context).await else { return };
             tokio::select! {
                 served = service.call((stream, Some(peer))) => if let Err(error) = served {
@@ -149,7 +150,7 @@ async fn accept(
                 },
                 () = permit.wait_until_stalled() => {}
             }
-        });
+        }));
     }
 }
 

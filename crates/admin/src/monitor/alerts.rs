@@ -24,6 +24,7 @@ pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(damage(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
+    super::floods::HEALTH,
     super::full_queues::HEALTH,
     backups::HEALTH,
     crashes::HEALTH,
@@ -138,18 +139,15 @@ fn certificate(holder: &str, seconds: i64) -> HealthAlert {
         _ => "has expired".to_owned(),
     };
     let text = format!("The certificate of {holder} {state}. Renew it, and reload the server.");
-    HealthAlert { subject: AlertSubject::Certificate, is_urgent: days < 2, text }
+    HealthAlert { is_urgent: days < 2, ..AlertSubject::Certificate.warning(text) }
 }
 
 /// A space of size 0 has not been measured yet, or has no size.
 fn space(name: &str, free: u64, size: u64) -> Option<HealthAlert> {
     let percent = free.saturating_mul(100).checked_div(size)?;
     let text = format!("{name} has only {} MB free, which is {percent}%.", free / 1_000_000);
-    (percent < FREE_PERCENT_MIN && free < FREE_BYTES_ENOUGH).then_some(HealthAlert {
-        subject: AlertSubject::Disk,
-        is_urgent: percent < 2,
-        text,
-    })
+    (percent < FREE_PERCENT_MIN && free < FREE_BYTES_ENOUGH)
+        .then_some(HealthAlert { is_urgent: percent < 2, ..AlertSubject::Disk.warning(text) })
 }
 
 /// `first` and `last` are the counters at both ends of the last seconds.

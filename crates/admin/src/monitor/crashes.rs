@@ -124,9 +124,8 @@ impl AdminContext {
             }
         }
         if changes.is_empty() {
-            let message =
-                format!("no cluster member named {name:?} has crashed; `stentor overview` lists the members");
-            return Err(ControlError::not_found(message));
+            let message = format!("no cluster member named {name:?} has crashed");
+            return Err(ControlError::not_found(message).with_hint("`stentor overview` lists the members"));
         }
         self.update_registry(RegistryRequest::Write(changes)).await.map(drop)
     }

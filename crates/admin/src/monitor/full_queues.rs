@@ -46,10 +46,11 @@ impl FullQueues {
             )));
         }
         if let Some(names) = recent_names(&mut self.outboxes, now) {
-            alerts.push(AlertSubject::Queue.warning(format!(
+            let text = format!(
                 "Messages from {names} were refused in the last hour, because too many earlier ones are not \
-                 delivered yet. Run `stentor trace` to see what they wait for."
-            )));
+                 delivered yet. A trace shows what they wait for."
+            );
+            alerts.push(AlertSubject::Queue.warning(text).with_command("stentor trace"));
         }
         alerts
     }

@@ -6,6 +6,7 @@
 mod alerts;
 mod certificate_files;
 mod crashes;
+mod floods;
 mod full_queues;
 mod sampler;
 mod stall;

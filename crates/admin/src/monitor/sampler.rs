@@ -6,8 +6,7 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Histogram, RoutingTable};
 use stentor_jobs::health::HealthScope;
-use stentor_runtime::{LatencyMetric, RuntimeCounter, RuntimeHandle};
-use tokio::time::sleep;
+use stentor_runtime::{LatencyMetric, RuntimeCounter, RuntimeHandle, TickTimer};
 
 use super::{HealthMonitor, alerts};
 use crate::AdminContext;
@@ -66,6 +65,7 @@ impl HealthMonitor {
     pub async fn run(context: AdminContext) {
         let monitor = &context.monitor;
         let administration = &context.administration;
+        let mut timer = TickTimer::new();
         monitor.start_signal.notified().await;
         let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
         // Counting takes time for each member and slot, so it is repeated only for a new version of the table.
@@ -78,8 +78,8 @@ impl HealthMonitor {
                 state.alerts = found;
                 state.unreachable = unreachable;
             }
-            sleep(SAMPLE_INTERVAL).await;
-            let (_, _, sessions) = administration.count().await;
+            timer.sleep(SAMPLE_INTERVAL).await;
+            let sessions = administration.client_sessions();
             let now = CounterSnapshot::capture(administration);
             let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
             if let Some(table) = context.cluster.as_ref().map(|cluster| cluster.table())

@@ -21,6 +21,12 @@ pub(super) fn alert(runtime_handle: &RuntimeHandle) -> Option<HealthAlert> {
             WRITE_AGE_MAX.as_secs()
         )));
     }
+    if runtime_handle.store().database_silence() >= WRITE_AGE_MAX {
+        return Some(AlertSubject::Database.urgent(format!(
+            "The database has not responded for more than {} seconds, so nobody can log in. The log has its error.",
+            WRITE_AGE_MAX.as_secs()
+        )));
+    }
     None
 }
 

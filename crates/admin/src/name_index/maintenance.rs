@@ -12,7 +12,9 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::terms::{indexed_text, terms};
-use super::{ENTRY_PREFIX, NameIndexEntry, NameIndexState, STATE_RECORD, short_digest, term_prefix};
+use super::{
+    ENTRY_PREFIX, NameIndexEntry, NameIndexState, STATE_RECORD, TERMS_REVISION, short_digest, term_prefix,
+};
 use crate::limits::{
     NAME_INDEX_BATCH_SIZE, NAME_INDEX_CHECK_INTERVAL, NAME_INDEX_DELAY, NAME_INDEX_POLL_INTERVAL,
     NAME_QUEUE_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY,
@@ -90,7 +92,7 @@ impl AdminContext {
         self.index_accounts(&Vec::from_iter(accounts)).await?;
         let interval = NAME_INDEX_CHECK_INTERVAL.as_millis() as u64;
         let is_due = state.checked_at.is_none_or(|checked_at| checked_at + interval < Self::now());
-        if is_due || is_incomplete || needs_check {
+        if is_due || state.revision != TERMS_REVISION || is_incomplete || needs_check {
             self.index_all_accounts().await?;
             if state.checked_at.is_some() {
                 self.check_index_entries().await?;

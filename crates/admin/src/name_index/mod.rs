@@ -31,12 +31,17 @@ use terms::indexed_text;
 
 const STATE_RECORD: &str = "name-index";
 const ENTRY_PREFIX: &str = "name-of";
+/// Grows when the indexed text of an account changes, so that an older index is checked at once.
+const TERMS_REVISION: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
 struct NameIndexState {
     v: u8,
     /// When the last check of all accounts ended, in milliseconds since 1970 UTC. `None` before the index is built.
     checked_at: Option<u64>,
+    /// The [`TERMS_REVISION`] of the last check.
+    #[serde(default)]
+    revision: u8,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,8 +53,8 @@ struct NameIndexEntry {
 
 /// The accounts that a search has found.
 pub(crate) struct NameMatches {
-    /// Each with its name, in the order of their addresses.
-    pub accounts: Vec<(BareJid, Option<String>)>,
+    /// Each with its names, in the order of their addresses.
+    pub accounts: Vec<(BareJid, ProfileSummary)>,
     /// True if further accounts may match.
     pub is_truncated: bool,
     /// True if the index is still being built.
@@ -68,7 +73,7 @@ fn term_prefix(domain: Option<&str>) -> String {
 
 impl AdminContext {
     /// Reads an account's names and picture from the store. `None` if there is no such account.
-    pub(crate) async fn profile_summary(&self, account: &BareJid) -> OperationResult<Option<ProfileSummary>> {
+    pub async fn profile_summary(&self, account: &BareJid) -> OperationResult<Option<ProfileSummary>> {
         let results = self.read(EntityKey::User(account.clone()), ProfileSummary::queries()).await?;
         Ok(ProfileSummary::read(results))
     }
@@ -106,7 +111,7 @@ impl AdminContext {
         for account in candidates.into_values().take(limit) {
             match self.profile_summary(&account).await? {
                 Some(profile) if query.matches(&account, &indexed_text(&account, &profile)) => {
-                    accounts.push((account, profile.name()))
+                    accounts.push((account, profile))
                 }
                 _ => self.name_index.push(account),
             }
@@ -133,7 +138,7 @@ impl AdminContext {
     async fn ensure_name_index(&self) -> OperationResult<bool> {
         let built = self.name_index.checked.notified();
         match self.registry_record::<NameIndexState>(STATE_RECORD).await? {
-            Some(NameIndexState { checked_at: Some(_), .. }) => return Ok(true),
+            Some(NameIndexState { checked_at: Some(_), revision: TERMS_REVISION, .. }) => return Ok(true),
             Some(_) => {}
             None => self.store_name_index_state(None).await?,
         }
@@ -142,7 +147,8 @@ impl AdminContext {
     }
 
     async fn store_name_index_state(&self, checked_at: Option<u64>) -> OperationResult<()> {
-        let state = serde_json::json!(NameIndexState { v: VERSION, checked_at }).to_string();
+        let state = serde_json::json!(NameIndexState { v: VERSION, checked_at, revision: TERMS_REVISION })
+            .to_string();
         self.update_registry(RegistryRequest::Write(vec![(STATE_RECORD.to_owned(), Some(state))]))
             .await
             .map(drop)

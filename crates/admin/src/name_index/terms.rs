@@ -25,12 +25,19 @@ fn spellings(text: &str) -> BTreeSet<String> {
     [fold_for_search(&lower), search_key(&lower), search_key(&expanded), search_key(&joined)].into()
 }
 
-/// The words by which an account is found, separated by spaces.
+/// The distinct words in all spellings of these names.
+fn words_of(names: &[Option<&str>]) -> BTreeSet<String> {
+    let spellings: Vec<String> = names.iter().copied().flatten().flat_map(spellings).collect();
+    spellings.iter().flat_map(|spelling| words(spelling)).map(str::to_owned).collect()
+}
+
+/// The words by which an account is found, separated by spaces. Those of the assigned name come first, so that long
+/// names of the person's choice cannot push them beyond the limit of terms.
 pub(super) fn indexed_text(account: &BareJid, profile: &ProfileSummary) -> String {
-    let names = [account.local(), profile.full_name.as_deref(), profile.nickname.as_deref()];
-    let spellings: Vec<String> = names.into_iter().flatten().flat_map(spellings).collect();
-    let distinct: BTreeSet<&str> = spellings.iter().flat_map(|spelling| words(spelling)).collect();
-    distinct.into_iter().collect::<Vec<_>>().join(" ")
+    let assigned = words_of(&[profile.assigned_name.as_deref()]);
+    let own = words_of(&[account.local(), profile.full_name.as_deref(), profile.nickname.as_deref()]);
+    let all: Vec<&str> = assigned.iter().chain(own.difference(&assigned)).map(String::as_str).collect();
+    all.join(" ")
 }
 
 fn term(word: &str) -> &str {

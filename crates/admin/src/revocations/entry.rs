@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::account_model::Disabling;
+use stentor_entity_core::mutes::Mute;
 
 use crate::administrators::RoleGrant;
 
@@ -33,6 +34,8 @@ pub(crate) enum Revocation {
     Ban { scope: String, person: String, is_banned: bool },
     /// Somebody is an outcast of a room, or no longer.
     RoomBan { room: String, person: String, is_banned: bool },
+    /// Somebody is muted in a room, or else as an account, or no longer. Only an account has `created`.
+    Mute { room: Option<String>, person: String, created: Option<u64>, mute: Option<Mute> },
     /// Another server is blocked, or no longer.
     Block { domain: String, is_blocked: bool },
 }
@@ -48,6 +51,7 @@ impl Revocation {
             Self::File { name } => format!("file {name}"),
             Self::Ban { scope, person, .. } => format!("ban {scope} {person}"),
             Self::RoomBan { room, person, .. } => format!("room-ban {room} {person}"),
+            Self::Mute { room, person, created, .. } => format!("mute {room:?} {person} {created:?}"),
             Self::Block { domain, .. } => format!("block {domain}"),
         }
     }
@@ -58,7 +62,9 @@ impl Revocation {
             Self::Access { account, .. } | Self::Device { account, .. } | Self::Erasure { account, .. } => {
                 Some(account)
             }
-            Self::Ban { person, .. } | Self::RoomBan { person, .. } => Some(person),
+            Self::Ban { person, .. } | Self::RoomBan { person, .. } | Self::Mute { person, .. } => {
+                Some(person)
+            }
             Self::Token { .. } | Self::File { .. } | Self::Block { .. } => None,
         }
     }
@@ -66,10 +72,14 @@ impl Revocation {
     /// True if this is an erasure, and an earlier entry has data of its person.
     pub(super) fn erases(&self, earlier: &Self) -> bool {
         let Self::Erasure { account: erased, created: erased_created } = self else { return false };
-        let (Self::Access { account, created, .. } | Self::Device { account, created, .. }) = earlier else {
-            return false;
+        let (account, created) = match earlier {
+            Self::Access { account, created, .. } | Self::Device { account, created, .. } => {
+                (account, Some(*created))
+            }
+            Self::Mute { person, created, .. } => (person, *created),
+            _ => return false,
         };
-        account == erased && erased_created.is_none_or(|erased_created| erased_created == *created)
+        account == erased && erased_created.zip(created).is_none_or(|(erased, created)| erased == created)
     }
 }
 

@@ -7,12 +7,13 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
-use stentor_engine::{Collection, EntityKey, LogId, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Collection, EntityKey, FormatChange, LogId, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::HostRules;
 use stentor_entity_core::account_model::collection::{CLIENTS, STATE};
 use stentor_entity_core::account_model::invitations::{INVITED, invited_name};
 use stentor_entity_core::account_model::status::{AccountGeneration, GrantValidity};
 use stentor_entity_core::account_model::{DisabledRecord, Disabling, REMOVED, ROLE};
+use stentor_entity_core::mutes::{Mute, MuteScope};
 use stentor_entity_core::protocol::accounts::RESOURCE_ID_PREFIX;
 use stentor_entity_core::registry::{self, RECORDS};
 use stentor_entity_core::room_model::collection::ROOM;
@@ -25,7 +26,8 @@ use super::entry::{Revocation, RevocationEntry};
 use super::journal::RevocationJournal;
 use crate::administrators::RoleGrant;
 use crate::limits::WALK_PAGE_SIZE;
-use crate::{ApiToken, ControlError, OperationResult};
+use crate::operations::shared::mutes;
+use crate::{AdminContext, ApiToken, ControlError, OperationResult};
 
 /// The records that decide an account's access.
 pub(super) struct StoredAccess {
@@ -98,6 +100,11 @@ pub(super) enum ReplayStep {
         room: String,
         person: String,
     },
+    Mute {
+        room: Option<String>,
+        person: String,
+        mute: Mute,
+    },
     Block {
         domain: String,
     },
@@ -139,6 +146,10 @@ impl fmt::Display for ReplayStep {
             Self::Ban { scope: place, person } | Self::RoomBan { room: place, person } => {
                 write!(f, "{person} stays banned from {place}")
             }
+            Self::Mute { room, person, mute } => {
+                let place = room.as_ref().map(|room| format!(" in {room}")).unwrap_or_default();
+                write!(f, "{person} stays muted{place} until {}", mute.end_text())
+            }
             Self::Block { domain } => write!(f, "the server {domain} stays blocked"),
             Self::File { name } => write!(f, "the file {name:.8}… stays deleted"),
             Self::Erase { account, .. } => write!(f, "{account} stays erased"),
@@ -152,7 +163,7 @@ pub struct RestorePlan {
     pub(super) entries: Vec<RevocationEntry>,
     /// The position of the store's log.
     pub(super) position: LogId,
-    /// A sentence about each file of the journal that could not be read whole.
+    /// A sentence about each file of the journal that could not be read whole, and each step that the store cannot take.
     pub warnings: Vec<String>,
 }
 
@@ -173,7 +184,15 @@ impl RestorePlan {
             steps.extend(planner.steps_for(revocation).await?);
         }
         steps.sort_by_key(ReplayStep::can_wait);
-        Ok(Self { steps, entries: contents.entries, position, warnings: contents.warnings })
+        let mut warnings = contents.warnings;
+        if !store.format().level().map_err(ControlError::unexpected)?.allows(FormatChange::Mutes) {
+            for mute in steps.extract_if(.., |step| matches!(step, ReplayStep::Mute { .. })) {
+                warnings.push(format!(
+                    "the backup is from before the upgrade was finished, so finish it and repeat this mute: {mute}"
+                ));
+            }
+        }
+        Ok(Self { steps, entries: contents.entries, position, warnings })
     }
 
     /// A sentence about each revocation that is kept.
@@ -288,6 +307,10 @@ impl StepPlanner<'_> {
             (Revocation::RoomBan { room, is_banned, .. }, _) => {
                 (is_banned && self.has_room(&room).await?).then_some(ReplayStep::RoomBan { room, person })
             }
+            (Revocation::Mute { room, created, mute: Some(mute), .. }, _) => {
+                let is_lost = self.has_lost_mute(room.as_deref(), &person, created, &mute).await?;
+                is_lost.then_some(ReplayStep::Mute { room, person, mute })
+            }
             (revocation, Some(account)) => return self.account_steps(account, revocation).await,
             (_, None) => None,
         };
@@ -338,6 +361,33 @@ impl StepPlanner<'_> {
             _ => {}
         }
         Ok(steps)
+    }
+
+    /// True if a mute has not ended, and the store has its account or room without it. A longer mute in the store stays.
+    async fn has_lost_mute(
+        &self,
+        room: Option<&str>,
+        person: &str,
+        created: Option<u64>,
+        mute: &Mute,
+    ) -> OperationResult<bool> {
+        let (Ok(room), Ok(person)) = (room.map(BareJid::parse).transpose(), BareJid::parse(person)) else {
+            return Ok(false);
+        };
+        let scope = MuteScope::from(room.as_ref());
+        let has_owner = match scope {
+            MuteScope::Room(room) => self.has_room(room.as_str()).await?,
+            MuteScope::Account => {
+                let results = read(self.store, scope.owner(&person), StoredAccess::queries()).await?;
+                StoredAccess::parse(&results)
+                    .is_some_and(|restored| Some(restored.generation.created) == created)
+            }
+        };
+        let restored = match read(self.store, scope.owner(&person), vec![scope.query(&person)]).await?.pop() {
+            Some(QueryResult::Record(Some(record))) => mutes::current_mute(&record.value),
+            _ => None,
+        };
+        Ok(has_owner && mute.until > restored.map_or(AdminContext::now(), |restored| restored.until))
     }
 
     async fn token(&self, id: &str) -> OperationResult<Option<ApiToken>> {

@@ -58,10 +58,11 @@ impl RevocationRecorder {
     /// Records a revocation.
     pub(crate) fn record(&self, revocation: Revocation) {
         let until = match revocation {
-            // Users can cause any number of these.
-            Revocation::Device { .. } | Revocation::RoomBan { .. } | Revocation::File { .. } => {
-                Some(AdminContext::now() + REVOCATION_EXPIRY.as_millis() as u64)
-            }
+            // Users can cause any number of these, and a mute has ended by then.
+            Revocation::Device { .. }
+            | Revocation::RoomBan { .. }
+            | Revocation::File { .. }
+            | Revocation::Mute { .. } => Some(AdminContext::now() + REVOCATION_EXPIRY.as_millis() as u64),
             Revocation::Token { expires, .. } => expires,
             _ => None,
         };

@@ -22,6 +22,7 @@ use crate::inputs::AccountJid;
 use crate::limits::{REPLAY_RETRY_DELAY, REVOCATION_RETRY_DELAY, WALK_PAGE_SIZE};
 use crate::operations::messages::{files, rooms};
 use crate::operations::people::users;
+use crate::operations::shared::mutes;
 use crate::registry::{VERSION, decode};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
@@ -231,7 +232,7 @@ impl AdminContext {
                 }
             }
             ReplayStep::Ban { scope, person } => {
-                self.set_banned(&scope, &parse(&person)?, true).await?;
+                self.set_banned(&scope, &[parse(&person)?], true).await?;
             }
             ReplayStep::RoomBan { room, person } => {
                 let room = room.parse().map_err(ControlError::bad_request)?;
@@ -239,6 +240,10 @@ impl AdminContext {
                 rooms::SetRoomAffiliation { room, person, affiliation: "outcast".to_owned() }
                     .run(self, caller)
                     .await?;
+            }
+            ReplayStep::Mute { room, person, mute } => {
+                let room = room.as_deref().map(parse).transpose()?;
+                mutes::change(self, &parse(&person)?, room.as_ref(), Some(mute)).await?;
             }
             ReplayStep::Block { domain } => {
                 self.set_blocked(&domain, true).await?;

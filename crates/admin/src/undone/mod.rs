@@ -73,6 +73,8 @@ impl LaterSanctions {
         let commands = [comparison.disablings(), comparison.deletions(), comparison.room_bans()].concat();
         let mut undone = UndoneSanctions { commands, not_repeated: Vec::new() };
         comparison.add_bans(&mut undone);
+        // A ban may have been repeated.
+        undone.commands.dedup();
         Ok(undone)
     }
 }

@@ -120,13 +120,13 @@ impl StoredSanctions {
         self.bans.extend(rules.banned.into_iter().map(|address| (rules.host.clone(), address)));
     }
 
-    /// A call that has not ended counts too: it may have done its work.
+    /// A call that has not ended, or has failed in part, counts too: it may have done its work.
     fn add_audited(&mut self, id: LogId, value: &[u8]) {
         self.last_audited = self.last_audited.max(Some(id));
-        let Some(AuditRecord { event, .. }) = stored::decode(value) else { return };
+        let Some(AuditRecord { event, is_partial, .. }) = stored::decode(value) else { return };
         let detail = event.detail.unwrap_or_default();
         let calls = match event.operation.as_str() {
-            _ if event.outcome == AuditOutcome::Failed
+            _ if event.outcome == AuditOutcome::Failed && !is_partial
                 || detail.starts_with(ban::BanAddress::DRY_RUN_DETAIL) =>
             {
                 return;

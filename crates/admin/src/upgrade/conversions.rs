@@ -25,18 +25,21 @@ const JOB: &str = "authors";
 pub(crate) enum StoreConversion {
     /// Gives the members of each group the state of their accounts, and tells those whether the group has everybody.
     GroupMembers,
+    /// Finds the former users of an old server, and the unknown authors, in the data that earlier releases have imported.
+    FormerUsers,
     /// Tells each account in which rooms and nodes it has written.
     Authors,
 }
 
 impl StoreConversion {
     /// All steps, in the order in which they run.
-    const ALL: [Self; 2] = [Self::GroupMembers, Self::Authors];
+    const ALL: [Self; 3] = [Self::GroupMembers, Self::FormerUsers, Self::Authors];
 
     /// The name of its [`ConversionRecord`] in the registry.
     fn record_name(self) -> &'static str {
         match self {
             Self::GroupMembers => "group-members",
+            Self::FormerUsers => "former-users",
             Self::Authors => "authors",
         }
     }
@@ -45,6 +48,7 @@ impl StoreConversion {
     fn waits_for(self) -> Option<FormatChange> {
         match self {
             Self::GroupMembers => Some(FormatChange::AutomaticMemberships),
+            Self::FormerUsers => Some(FormatChange::FormerUsers),
             Self::Authors => None,
         }
     }
@@ -118,10 +122,13 @@ impl AdminContext {
         let mut record = ConversionRecord { v: 1, hosts: configured_hosts(self), skipped: BTreeSet::new() };
         match conversion {
             StoreConversion::GroupMembers => {
-                let domains = self.unconverted_domains(earlier.as_ref(), &record.hosts).await?;
-                let (open, skipped) = domains.into_iter().partition(|domain| is_open(self, domain));
-                record.skipped = skipped;
-                make_dormant(self, &open).await?;
+                let domains = self.due_domains(earlier.as_ref(), &mut record).await?;
+                make_dormant(self, &domains).await?;
+            }
+            StoreConversion::FormerUsers => {
+                for domain in self.due_domains(earlier.as_ref(), &mut record).await? {
+                    self.search_former_users(&domain).await?;
+                }
             }
             StoreConversion::Authors => self.search_authors().await?,
         }
@@ -130,20 +137,23 @@ impl AdminContext {
         Ok(record)
     }
 
-    async fn unconverted_domains(
+    /// The open domains that the `earlier` run of a step has not converted. Adds the others that it lacks to `record`.
+    async fn due_domains(
         &self,
         earlier: Option<&ConversionRecord>,
-        configured: &BTreeSet<String>,
-    ) -> OperationResult<Vec<String>> {
+        record: &mut ConversionRecord,
+    ) -> OperationResult<BTreeSet<String>> {
         let mut domains = Vec::new();
         let mut walk = EntityWalk::new(self, WalkTarget::Hosts, None);
         while let Some(hosts) = walk.next_page().await? {
             domains.extend(hosts.iter().map(|host| host.jid().domain().to_owned()));
         }
-        if let Some(record) = earlier {
-            domains.retain(|domain| !record.covers(domain, configured));
+        if let Some(earlier) = earlier {
+            domains.retain(|domain| !earlier.covers(domain, &record.hosts));
         }
-        Ok(domains)
+        let (open, skipped) = domains.into_iter().partition(|domain| is_open(self, domain));
+        record.skipped = skipped;
+        Ok(open)
     }
 }
 

@@ -1,29 +1,47 @@
-//! Sends broadcasts in batches, so that other entities can run in between. Later events of a broadcast's sender are
-//! queued behind it, so none overtakes it.
+//! Routes broadcasts in batches, so that other entities can run in between, and pauses them while their receivers are
+//! behind. Later events of a broadcast's sender are queued behind it, so none overtakes it.
 
 use super::Arbiter;
-use super::driver::{ArbiterDriver, ArbiterTimer};
-use crate::limits::{BROADCAST_BACKLOG_MAX, BROADCAST_BATCH_SIZE_MAX};
+use super::driver::ArbiterDriver;
+use crate::limits::{BROADCAST_BACKLOG_MAX, BROADCAST_BATCH_SIZE_MAX, BROADCAST_SHARE_DIVISOR_MAX};
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound::{Excluded, Unbounded};
 use stentor_engine::{EntityEvent, EntityKey, Epoch, OutgoingEffect, Slot};
+use stentor_xmpp::Stanza;
 
-/// An event takes about as much memory as this many addresses.
-const EVENT_WEIGHT: usize = 10;
+/// An effect takes about as much memory as this many addresses.
+const EFFECT_WEIGHT: usize = 10;
 
 /// The queued effects, by sender.
 #[derive(Debug, Default)]
 pub(super) struct BroadcastQueues {
-    queues: BTreeMap<EntityKey, VecDeque<(Epoch, OutgoingEffect)>>,
-    /// The total size of the queued effects, in addresses.
+    queues: BTreeMap<EntityKey, SenderQueue>,
+    /// The memory of the queued effects, in addresses.
     weight: usize,
-    /// The sender of the last batch. Senders are served round-robin.
-    last_sender: Option<EntityKey>,
-    is_timer_set: bool,
+    is_scheduled: bool,
 }
 
-fn weight(effect: &OutgoingEffect) -> usize {
-    if let OutgoingEffect::Broadcast(broadcast) = effect { broadcast.remaining() } else { EVENT_WEIGHT }
+#[derive(Debug, Default)]
+struct SenderQueue {
+    effects: VecDeque<QueuedEffect>,
+    /// The receivers that its broadcasts have left.
+    receivers: usize,
+}
+
+#[derive(Debug)]
+struct QueuedEffect {
+    epoch: Epoch,
+    effect: OutgoingEffect,
+    weight: usize,
+}
+
+impl SenderQueue {
+    /// The stanza of the broadcast that is next.
+    fn next_stanza(&self) -> Option<&Stanza> {
+        self.effects.iter().find_map(|queued| match &queued.effect {
+            OutgoingEffect::Broadcast(broadcast) => Some(broadcast.stanza()),
+            _ => None,
+        })
+    }
 }
 
 impl BroadcastQueues {
@@ -36,49 +54,57 @@ impl BroadcastQueues {
         matches!(effect, OutgoingEffect::Event(..)) && self.queues.contains_key(owner)
     }
 
-    fn next_sender(&mut self) -> Option<EntityKey> {
-        let later = self
-            .last_sender
-            .as_ref()
-            .and_then(|last_sender| self.queues.range((Excluded(last_sender), Unbounded)).next());
-        self.last_sender = later.or(self.queues.first_key_value()).map(|(key, _)| key.clone());
-        self.last_sender.clone()
+    /// The next stanza of each sender, with the number of receivers that all its broadcasts have left.
+    pub(super) fn backlogs(&self) -> impl Iterator<Item = (&Stanza, usize)> {
+        self.queues.values().filter_map(|queue| Some((queue.next_stanza()?, queue.receivers)))
     }
 }
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
-    /// Adds an effect to its sender's queue. Above the backlog limit, batches are sent without a pause. The arbiter
-    /// then falls behind, and its sessions stop reading.
+    /// Adds an effect to its sender's queue. Above the backlog limit, that sender's oldest effects are sent at once. The
+    /// arbiter then falls behind, and its sessions stop reading.
     pub(super) fn enqueue(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
+        let (receivers, weight) = match &effect {
+            OutgoingEffect::Broadcast(broadcast) => (broadcast.remaining(), broadcast.list_share()),
+            _ => (0, 0),
+        };
+        let weight = weight + EFFECT_WEIGHT;
         let broadcasts = &mut self.driver.state().broadcasts;
-        broadcasts.weight += weight(&effect);
-        broadcasts.queues.entry(owner.clone()).or_default().push_back((epoch, effect));
-        let excess = broadcasts.weight.saturating_sub(BROADCAST_BACKLOG_MAX);
-        self.send_round_robin(excess);
-        if !self.driver.state().broadcasts.is_timer_set {
-            self.send_next_batch();
-        }
+        broadcasts.weight += weight;
+        let queue = broadcasts.queues.entry(owner.clone()).or_default();
+        queue.receivers += receivers;
+        queue.effects.push_back(QueuedEffect { epoch, effect, weight });
+        while self.driver.state().broadcasts.weight > BROADCAST_BACKLOG_MAX
+            && self.send_queued(owner, D::BROADCAST_BATCH_SIZE)
+        {}
+        self.schedule_broadcasts();
     }
 
-    /// Sends a batch and sets the timer for the next. The batch size grows with the number of threads in the cluster.
-    pub(super) fn send_next_batch(&mut self) {
+    /// Sends a batch, and schedules the next. Each sender that is not paused gets a share. The batch size grows with the
+    /// number of threads in the cluster. Returns false if nothing could be sent.
+    pub fn send_broadcasts(&mut self) -> bool {
         let state = self.driver.state();
+        state.broadcasts.is_scheduled = false;
         let threads = usize::from(state.arbiters) * state.table().members().len().max(1);
-        self.send_round_robin((D::BROADCAST_BATCH_SIZE * threads).min(BROADCAST_BATCH_SIZE_MAX));
-        let broadcasts = &mut self.driver.state().broadcasts;
-        broadcasts.is_timer_set = !broadcasts.is_empty();
-        if broadcasts.is_timer_set {
-            // Timers run only after the work that is ready.
-            self.driver.set_timer(1, ArbiterTimer::BroadcastBatch);
+        let batch_size = (D::BROADCAST_BATCH_SIZE * threads).min(BROADCAST_BATCH_SIZE_MAX);
+        let queues = state.broadcasts.queues.iter();
+        let senders: Vec<_> =
+            queues.map(|(owner, queue)| (owner.clone(), queue.next_stanza().cloned())).collect();
+        let share = (batch_size / senders.len().clamp(1, BROADCAST_SHARE_DIVISOR_MAX)).max(1);
+        let mut has_sent = false;
+        for (owner, stanza) in senders {
+            if !stanza.is_some_and(|stanza| self.driver.is_broadcast_paused(&stanza)) {
+                has_sent |= self.send_queued(&owner, share);
+            }
         }
+        self.schedule_broadcasts();
+        has_sent
     }
 
-    fn send_round_robin(&mut self, mut budget: usize) {
-        while budget > 0
-            && self.driver.may_release()
-            && let Some(owner) = self.driver.state().broadcasts.next_sender()
-        {
-            budget = self.send_queued(&owner, budget);
+    fn schedule_broadcasts(&mut self) {
+        let broadcasts = &mut self.driver.state().broadcasts;
+        if !broadcasts.is_empty() && !std::mem::replace(&mut broadcasts.is_scheduled, true) {
+            self.driver.schedule_broadcasts();
         }
     }
 
@@ -86,38 +112,42 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     pub(super) fn finish_broadcasts(&mut self, slot: Slot) {
         let senders = self.driver.state().broadcasts.queues.keys().filter(|key| key.slot() == slot);
         for owner in senders.cloned().collect::<Vec<_>>() {
-            if self.driver.may_release() {
-                self.send_queued(&owner, usize::MAX);
-            }
+            self.send_queued(&owner, usize::MAX);
         }
     }
 
-    /// Sends up to `budget` events of one sender. Returns the remaining budget.
-    fn send_queued(&mut self, owner: &EntityKey, mut budget: usize) -> usize {
-        let Some(mut queue) = self.driver.state().broadcasts.queues.remove(owner) else { return budget };
+    /// Sends up to `budget` events of one sender. Returns false if it has none, or the lease has expired.
+    fn send_queued(&mut self, owner: &EntityKey, mut budget: usize) -> bool {
+        if !self.driver.may_release() {
+            return false;
+        }
+        let Some(mut queue) = self.driver.state().broadcasts.queues.remove(owner) else { return false };
         while budget > 0
-            && let Some((epoch, mut effect)) = queue.pop_front()
+            && let Some(QueuedEffect { epoch, mut effect, weight }) = queue.effects.pop_front()
         {
-            self.driver.state().broadcasts.weight -= weight(&effect);
             let OutgoingEffect::Broadcast(broadcast) = &mut effect else {
                 budget -= 1;
+                self.driver.state().broadcasts.weight -= weight;
                 self.send_now(owner, epoch, effect);
                 continue;
             };
+            queue.receivers -= broadcast.remaining();
             for stanza in broadcast.take(budget) {
                 budget -= 1;
                 if let Some(to) = stanza.to().and_then(|to| self.driver.entity_of(to)) {
                     self.send_now(owner, epoch, OutgoingEffect::Event(to, EntityEvent::Relay(stanza)));
                 }
             }
+            queue.receivers += broadcast.remaining();
             if broadcast.remaining() > 0 {
-                self.driver.state().broadcasts.weight += broadcast.remaining();
-                queue.push_front((epoch, effect));
+                queue.effects.push_front(QueuedEffect { epoch, effect, weight });
+            } else {
+                self.driver.state().broadcasts.weight -= weight;
             }
         }
-        if !queue.is_empty() {
+        if !queue.effects.is_empty() {
             self.driver.state().broadcasts.queues.insert(owner.clone(), queue);
         }
-        budget
+        true
     }
 }

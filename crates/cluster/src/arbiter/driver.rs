@@ -97,6 +97,12 @@ pub trait ArbiterDriver: Sized {
     /// Calls [`Arbiter::on_timer`] after this many milliseconds.
     fn set_timer(&mut self, milliseconds: u64, timer: ArbiterTimer);
 
+    /// Calls [`Arbiter::send_broadcasts`] after the work that is ready.
+    fn schedule_broadcasts(&mut self);
+
+    /// True if an arbiter of the cluster has too many deliveries left for the receivers of this stanza.
+    fn is_broadcast_paused(&self, stanza: &Stanza) -> bool;
+
     /// Derives the keys of a password. The result comes back as an event with this token.
     fn derive_keys(&mut self, owner: &EntityKey, epoch: Epoch, token: u64, password: Password);
 
@@ -152,8 +158,6 @@ pub enum ArbiterTimer {
     Idle(EntityKey, Epoch),
     /// Drops the streams of sessions that ended long ago.
     ExpireStreams,
-    /// Sends the next batch of queued broadcasts.
-    BroadcastBatch,
 }
 
 /// A message to an arbiter, from another arbiter of the same member or from the code that manages the member's part

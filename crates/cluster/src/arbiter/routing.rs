@@ -264,7 +264,6 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                 }
             }
             ArbiterTimer::Idle(key, epoch) => self.driver.post(&key, epoch, SupervisorMessage::StopIfIdle),
-            ArbiterTimer::BroadcastBatch => self.send_next_batch(),
             ArbiterTimer::ExpireStreams => {
                 let now = self.driver.now();
                 let state = self.driver.state();

@@ -6,6 +6,7 @@ use crate::SlotRouter;
 use crate::detached_streams::DetachedStreams;
 use std::sync::Arc;
 use stentor_engine::{ClusterMemberId, RoutingTable, Slot};
+use stentor_xmpp::Stanza;
 
 /// The arbiter's copy of the routing table, the events that wait for it, and the sessions that are to be handed over.
 #[derive(Debug)]
@@ -58,6 +59,11 @@ impl ArbiterState {
         !self.broadcasts.is_empty()
     }
 
+    /// The next stanza of each entity that broadcasts, with the number of receivers that were not routed yet.
+    pub fn broadcast_backlogs(&self) -> impl Iterator<Item = (&Stanza, usize)> {
+        self.broadcasts.backlogs()
+    }
+
     /// This member.
     pub fn me(&self) -> ClusterMemberId {
         self.slots.me()
@@ -66,6 +72,11 @@ impl ArbiterState {
     /// The table as this arbiter knows it.
     pub fn table(&self) -> &Arc<RoutingTable> {
         self.slots.table()
+    }
+
+    /// True if this member owns the slot, and the slot is neither gathering nor about to move.
+    pub fn is_open(&self, slot: Slot) -> bool {
+        self.slots.open_epoch(slot).is_some()
     }
 }
 

@@ -4,7 +4,6 @@
 
 mod owner;
 
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, OnceLock};
 
 use actix_web::http::header::{CACHE_CONTROL, HeaderValue, SET_COOKIE, X_CONTENT_TYPE_OPTIONS};
@@ -14,11 +13,15 @@ use askama::Template;
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::limits::OWNER_LOGIN_TTL;
 use stentor_admin::{AdminContext, ControlError, ControlErrorKind, OperationResult, OwnerLoginOutcome};
+use stentor_http::forms::{FormHandler, FormSubmission};
 use stentor_http::{ExtraRoutes, PageLanguage, PageLayout, PublicSite};
 
 use crate::guard::{cookie, cross_site_error, read_form};
 use crate::layout::{error_status, redirect};
-use crate::limits::{ACCOUNT_FORM_BYTES_MAX, LOGIN_BYTES_MAX};
+use crate::limits::ACCOUNT_FORM_BYTES_MAX;
+use crate::login::is_valid_csrf_token;
+use crate::request::FormValues;
+use crate::resubmission::{LoginCookie, result_after_logout};
 use owner::AccountOwnerRequest;
 
 const COOKIE: &str = "stentor-account";
@@ -57,64 +60,119 @@ async fn handle_request(
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
     let response = match context.get() {
-        Some(context) => handle_authenticated(context, &page_layout, &request, body).await,
+        Some(context) if request.method() == Method::POST => submit(context, &site, &request, body).await,
+        Some(context) => show(context, &page_layout, &request).await,
         None => Err(ControlError::unavailable("the server is starting; try again in a moment")),
     };
-    response.unwrap_or_else(|error| {
-        login_form(&page_layout, error_status(&error), page_layout.language.text(problem(&error)), "")
-    })
+    response.unwrap_or_else(|error| error_page(&page_layout, &error))
 }
 
-async fn handle_authenticated(
+async fn show(
     context: &AdminContext,
     page_layout: &PageLayout<'_>,
     request: &HttpRequest,
+) -> OperationResult<HttpResponse> {
+    let secret = cookie(request, COOKIE).unwrap_or_default();
+    match context.authenticate_owner_login(secret, page_layout.peer()).await {
+        Ok(Some(jid)) => {
+            AccountOwnerRequest::new(context, page_layout, jid, secret).show(request.query_string()).await
+        }
+        Ok(None) => Ok(login_form(page_layout, StatusCode::OK, String::new(), "")),
+        Err(error) => script_refusal(page_layout, error, ""),
+    }
+}
+
+/// Reads a form, checks its login, and carries it out once.
+async fn submit(
+    context: &AdminContext,
+    site: &web::Data<PublicSite>,
+    request: &HttpRequest,
     body: web::Payload,
 ) -> OperationResult<HttpResponse> {
-    let action = if request.method() == Method::POST { request.match_info().get("action") } else { None };
-    let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
-    if action == Some("login") {
-        let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
-        return log_in(context, page_layout, peer, values.get("address"), values.get("password")).await;
-    }
-    let secret = cookie(request, COOKIE).unwrap_or_default();
-    let jid = match context.authenticate_owner_login(secret, peer).await {
-        Ok(Some(jid)) => jid,
-        Ok(None) => {
-            let status = if action.is_some() { StatusCode::FORBIDDEN } else { StatusCode::OK };
-            return Ok(login_form(page_layout, status, String::new(), ""));
-        }
-        Err(error) => return script_refusal(page_layout, error, ""),
-    };
-    let owner = AccountOwnerRequest::new(context, page_layout, peer, jid, secret);
-    let Some(action) = action else { return owner.show(request.query_string()).await };
+    let page_layout = PageLayout::new(request, site);
     let values = read_form(request, body, ACCOUNT_FORM_BYTES_MAX, None).await?;
-    // The login may have ended while the browser was sending the form.
-    if !owner.login.is_valid_csrf_token(values.get("_proof")) || !context.is_owner_login_valid(secret).await?
-    {
-        return Err(cross_site_error());
+    let submission = FormSubmission::new(request, page_layout.peer(), &values.0);
+    let notice_page = |notice| page_layout.form_notice(notice, "./");
+    let mut owner = None;
+    if action(request) != "login" {
+        let secret = cookie(request, COOKIE).unwrap_or_default();
+        owner = match context.authenticate_owner_login(secret, page_layout.peer()).await {
+            Ok(owner) => owner,
+            Err(error) => return script_refusal(&page_layout, error, ""),
+        };
+        if owner.is_none() || !is_valid_csrf_token(secret, &values) {
+            let cookie = LoginCookie { name: COOKIE, secret };
+            return match result_after_logout(context, submission, cookie, &values).await {
+                Some(result) => Ok(result.unwrap_or_else(notice_page)),
+                None if owner.is_some() => Err(cross_site_error()),
+                None if action(request) == "logout" => Ok(with_login(redirect("./"), "")),
+                None => {
+                    let problem = page_layout.language.text("account-expired");
+                    Ok(login_form(&page_layout, StatusCode::FORBIDDEN, problem, ""))
+                }
+            };
+        }
     }
-    owner.handle_form(action, &values).await
+    let handler: FormHandler =
+        Box::pin(handle_form(context.clone(), site.clone(), request.clone(), owner, values));
+    Ok(context.handle_form_once(submission, handler).await.unwrap_or_else(notice_page))
+}
+
+/// The last segment of the path, which names a form.
+fn action(request: &HttpRequest) -> &str {
+    request.match_info().get("action").unwrap_or_default()
+}
+
+/// Carries out a form of `owner`, or without one the login form.
+async fn handle_form(
+    context: AdminContext,
+    site: web::Data<PublicSite>,
+    request: HttpRequest,
+    owner: Option<AccountJid>,
+    values: FormValues,
+) -> HttpResponse {
+    let page_layout = PageLayout::new(&request, &site);
+    let response = match owner {
+        Some(jid) => {
+            let secret = cookie(&request, COOKIE).unwrap_or_default();
+            AccountOwnerRequest::new(&context, &page_layout, jid, secret)
+                .handle_form(action(&request), &values)
+                .await
+        }
+        None => log_in(&context, &page_layout, values.get("address"), values.get("password")).await,
+    };
+    response.unwrap_or_else(|error| error_page(&page_layout, &error))
 }
 
 /// Handles the login form. A name without a domain gets the domain that the browser requested.
 async fn log_in(
     context: &AdminContext,
     page_layout: &PageLayout<'_>,
-    peer: IpAddr,
     address: &str,
     password: &str,
 ) -> OperationResult<HttpResponse> {
-    let mut problem = "account-wrong";
-    if let Some(jid) = AccountJid::from_typed(address, page_layout.domain().as_deref().unwrap_or_default()) {
-        match context.log_in_owner(peer, &jid, password).await {
-            Ok(OwnerLoginOutcome::Admitted(secret)) => return Ok(with_login(redirect("./"), &secret)),
-            Ok(OwnerLoginOutcome::Disabled) => problem = "account-disabled",
-            Ok(OwnerLoginOutcome::Refused) => {}
-            Err(error) => return script_refusal(page_layout, error, address),
-        }
-    }
-    Ok(login_form(page_layout, StatusCode::FORBIDDEN, page_layout.language.text(problem), address))
+    let words = page_layout.language;
+    let outcome = match AccountJid::from_typed(address, page_layout.domain().as_deref().unwrap_or_default()) {
+        Some(jid) => context.log_in_owner(page_layout.peer(), &jid, password).await,
+        None => Ok(OwnerLoginOutcome::Refused),
+    };
+    let problem = match outcome {
+        Ok(OwnerLoginOutcome::Admitted(secret)) => return Ok(with_login(redirect("./"), &secret)),
+        Ok(OwnerLoginOutcome::Deleted { erase_at }) => words.format("account-is-deleted", &date(erase_at)),
+        Ok(OwnerLoginOutcome::Disabled) => words.text("account-disabled"),
+        Ok(OwnerLoginOutcome::Refused) => words.text("account-wrong"),
+        Err(error) => return script_refusal(page_layout, error, address),
+    };
+    Ok(login_form(page_layout, StatusCode::FORBIDDEN, problem, address))
+}
+
+/// Formats milliseconds since 1970 UTC as a date of ISO 8601.
+fn date(milliseconds: u64) -> String {
+    AdminContext::timestamp(milliseconds).chars().take(10).collect()
+}
+
+fn error_page(page_layout: &PageLayout<'_>, error: &ControlError) -> HttpResponse {
+    login_form(page_layout, error_status(error), page_layout.language.text(problem(error)), "")
 }
 
 /// Renders the login form with the text of the script that has refused a login. Passes any other error on.

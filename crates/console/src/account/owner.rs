@@ -9,28 +9,29 @@ use stentor_admin::inputs::{AccountJid, PasswordInput};
 use stentor_admin::operations::people::devices::{self, DeviceEntry};
 use stentor_admin::operations::people::invitations::{self, InvitationDetails};
 use stentor_admin::operations::people::profiles::{self, AccountProfile};
-use stentor_admin::operations::people::user_export::{self, AccountExport};
 use stentor_admin::operations::people::{invitation_list, user_trash, users};
+use stentor_admin::operations::shared::mutes;
 use stentor_admin::{AdminContext, Caller, Operation, OperationResult, PasswordOrigin, SelfRemovalError, qr};
 use stentor_http::{PageLanguage, PageLayout};
 
-use super::{page, problem, with_login};
+use super::{date, page, problem, with_login};
 use crate::edits::FieldEdit;
-use crate::export::download;
 use crate::layout::{error_status, redirect};
 use crate::limits::{NAME_CHARS_MAX, OWN_INVITATIONS_MAX};
 use crate::login::ConsoleLogin;
 use crate::request::FormValues;
+use crate::{export, humanize};
 
 /// The message ids that the page's query string can name after a change.
-const FLASH_MESSAGE_IDS: [&str; 2] = ["account-saved", "password-changed"];
+const FLASH_MESSAGE_IDS: [&str; 4] =
+    ["account-saved", "account-own-name-saved", "password-changed", "account-invitations-ended"];
 
 pub(super) struct AccountOwnerRequest<'a> {
     context: &'a AdminContext,
     layout: &'a PageLayout<'a>,
     peer: IpAddr,
     jid: AccountJid,
-    pub login: ConsoleLogin,
+    login: ConsoleLogin,
 }
 
 #[derive(Template)]
@@ -41,6 +42,10 @@ struct AccountOverview<'a> {
     csrf_token: String,
     note: AccountNotice,
     profile: AccountProfile,
+    /// The name that an administrator has given the account. Contact lists on this server keep it.
+    assigned_name: Option<String>,
+    /// The end of the account's mute.
+    muted_until: Option<String>,
     devices: Vec<DeviceEntry>,
     /// The number of open invitations. `None` if users do not invite.
     invitations: Option<usize>,
@@ -74,15 +79,19 @@ impl AccountOverview<'_> {
         if self.undo_delete_days == 0 {
             return self.words.text("account-delete-hint");
         }
-        let time = AdminContext::timestamp(AdminContext::now() + self.undo_delete_days * 86_400_000);
-        self.words.format("account-delete-later-hint", time.get(..10).unwrap_or_default())
+        self.words.format(
+            "account-delete-later-hint",
+            &date(AdminContext::now() + self.undo_delete_days * 86_400_000),
+        )
     }
 
     fn seen(&self, device: &DeviceEntry) -> String {
         let time = AdminContext::timestamp(
             AdminContext::now().saturating_sub(device.seen_seconds.saturating_mul(1_000)),
         );
-        self.words.format("account-seen", time.get(..10).unwrap_or_default())
+        // The time of day tells two browsers of the same kind apart.
+        let minute = time.get(..16).unwrap_or_default().replace('T', " ");
+        self.words.format("account-seen", &format!("{minute} UTC"))
     }
 }
 
@@ -90,7 +99,6 @@ impl<'a> AccountOwnerRequest<'a> {
     pub(super) fn new(
         context: &'a AdminContext,
         page_layout: &'a PageLayout<'a>,
-        peer: IpAddr,
         jid: AccountJid,
         secret: &str,
     ) -> Self {
@@ -98,7 +106,7 @@ impl<'a> AccountOwnerRequest<'a> {
         Self {
             context,
             layout: page_layout,
-            peer,
+            peer: page_layout.peer(),
             jid,
             login: ConsoleLogin { caller, secret: secret.to_owned() },
         }
@@ -124,6 +132,10 @@ impl<'a> AccountOwnerRequest<'a> {
         Ok(Some(open.entries.len()))
     }
 
+    async fn assigned_name(&self) -> OperationResult<Option<String>> {
+        Ok(self.context.profile_summary(&self.jid).await?.and_then(|profile| profile.assigned_name))
+    }
+
     fn length_min(&self) -> Option<usize> {
         let is_own = self.context.providers.for_domain(self.jid.domain()).is_none();
         is_own.then(|| self.context.administration.password_length_min(PasswordOrigin::Page))
@@ -145,6 +157,10 @@ impl<'a> AccountOwnerRequest<'a> {
             csrf_token: self.login.csrf_token(),
             note: account_notice,
             profile: self.call(profiles::ShowProfile { jid: self.jid.clone() }).await?,
+            assigned_name: self.assigned_name().await?,
+            muted_until: mutes::find(self.context, &self.jid, None)
+                .await?
+                .map(|mute| humanize::time(&mute.until)),
             devices: self.call(devices::ListUserDevices { jid: self.jid.clone() }).await?,
             invitations: self.invitations().await?,
             length_min: self.length_min(),
@@ -195,8 +211,7 @@ impl<'a> AccountOwnerRequest<'a> {
                 return Ok(Ok(with_login(redirect("./"), "")));
             }
             ("export", _) => {
-                let AccountExport { xml, .. } = self.call(user_export::ExportUser { jid }).await?;
-                return Ok(Ok(download("account.xml", "application/xml").body(xml)));
+                return export::account(self.context, &self.login.caller, jid.as_str()).await.map(Ok);
             }
             ("invite", _) if self.invitations().await?.is_some_and(|open| open < OWN_INVITATIONS_MAX) => {
                 let input = invitations::InvitePerson {
@@ -263,13 +278,15 @@ impl<'a> AccountOwnerRequest<'a> {
             ("", picture) => Some(picture.to_owned()),
             _ => Some(String::new()),
         };
+        let is_name_overridden = name.is_some() && self.assigned_name().await?.is_some();
         if name.is_some() || picture.is_some() {
             self.call(profiles::ChangeProfile { jid, name, picture }).await?;
         }
-        Ok(Ok(redirect("./?account-saved")))
+        Ok(Ok(redirect(if is_name_overridden { "./?account-own-name-saved" } else { "./?account-saved" })))
     }
 
-    /// Changes the password. That ends all logins, so this browser gets a new one.
+    /// Changes the password. That ends all logins, so this browser gets a new one. It also ends the open invitations,
+    /// which somebody with the old password may have created.
     async fn change_password(
         &self,
         values: &FormValues,
@@ -283,6 +300,7 @@ impl<'a> AccountOwnerRequest<'a> {
         if new.chars().count() < length_min {
             return Ok(Err("refused-short"));
         }
+        let has_invitations = self.invitations().await?.is_some_and(|open| open > 0);
         let input =
             users::SetPassword { jid: self.jid.clone(), password: PasswordInput::new(new.to_owned()) };
         match self.call(input).await {
@@ -290,6 +308,7 @@ impl<'a> AccountOwnerRequest<'a> {
             changed => changed?,
         };
         let secret = self.context.renew_owner_login(self.peer, &self.jid, new).await?.unwrap_or_default();
-        Ok(Ok(with_login(redirect("./?password-changed"), &secret)))
+        let next = if has_invitations { "./?account-invitations-ended" } else { "./?password-changed" };
+        Ok(Ok(with_login(redirect(next), &secret)))
     }
 }

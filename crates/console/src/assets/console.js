@@ -5,34 +5,122 @@ const REFRESH_MS = 1000, ANSWER_MS = 8000, TYPING_MS = 150, SUGGESTIONS_MAX = 8;
 async function load(address, signal) {
   const response = await fetch(address, { signal, redirect: "manual" });
   if (response.type === "opaqueredirect") location.reload();
-  return new DOMParser().parseFromString(await response.text(), "text/html");
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  page.querySelectorAll("time[datetime]").forEach((time) => showLocalTime(time));
+  return page;
 }
 
-// Replaces the parts that have changed. A part keeps its state while it has the keyboard's focus. Parts can come and go, so each
-// is recognised by its classes.
+// Fetches the current version of a part of this page. Without one, the page says why it is out of date, and the result is null.
+async function loadPart(address, selector, signal) {
+  const timeout = AbortSignal.timeout(ANSWER_MS);
+  const page = await load(address, signal ? AbortSignal.any([signal, timeout]) : timeout).catch(() => null);
+  if (signal?.aborted) return null;
+  const part = page?.querySelector(selector) ?? null;
+  const reason = page?.querySelector("#problem, .notice.bad")?.textContent || "The server is not responding.";
+  showStale(part ? null : `${reason} This page is out of date.`);
+  return part;
+}
+
+function showStale(text) {
+  const shown = document.getElementById("stale");
+  if (shown?.textContent === text) return;
+  shown?.remove();
+  document.body.classList.toggle("stale", Boolean(text));
+  if (!text) return;
+  document.querySelector(".head").after(Object.assign(document.createElement("p"), { id: "stale", className: "notice warn", role: "alert", textContent: text }));
+}
+
+// Says which element of a live page this is, whatever its content is now.
+const identity = (node) => [node.nodeName, node.dataset?.member ?? node.className, node.href].join();
+
+// Replaces the parts that have changed. A part with the keyboard's focus is updated from within, so that the focus stays.
 function replaceParts(live, fresh) {
-  const oldParts = [...live.children];
-  const parts = [...fresh.children].map((part) => {
-    const old = oldParts.find((one) => one.className === part.className);
-    return old?.isEqualNode(part) || old?.contains(document.activeElement) ? old : part;
+  const focused = document.activeElement;
+  const unused = new Set(live.childNodes);
+  const take = (isMatch) => {
+    const old = unused.values().find(isMatch);
+    unused.delete(old);
+    return old;
+  };
+  const freshParts = [...fresh.childNodes];
+  const equalParts = freshParts.map((part) => take((old) => old.isEqualNode(part)));
+  const parts = freshParts.map((part, at) => {
+    if (equalParts[at]) return equalParts[at];
+    const old = take((one) => one.contains(focused) && identity(one) === identity(part));
+    if (!old) return part;
+    for (const { name, value } of part.attributes) old.setAttribute(name, value);
+    replaceParts(old, part);
+    return old;
   });
-  for (const old of oldParts) if (!parts.includes(old)) old.remove();
-  // A part that stays must not be inserted again, because it would lose the focus.
-  for (const [at, part] of parts.entries()) if (live.children[at] !== part) live.insertBefore(part, live.children[at] ?? null);
+  for (const old of unused) old.remove();
+  for (const [at, part] of parts.entries()) if (live.childNodes[at] !== part) live.insertBefore(part, live.childNodes[at] ?? null);
+  // A part that has moved has lost the focus.
+  if (document.activeElement !== focused) focused.focus({ preventScroll: true });
 }
 
 async function refresh(live) {
   if (!document.hidden) {
-    const page = await load(`${location.pathname}?live=yes`, AbortSignal.timeout(ANSWER_MS)).catch(() => null);
-    const fresh = page?.querySelector("[data-live]");
-    fresh?.querySelectorAll("time[datetime]").forEach((time) => showLocalTime(time));
-    document.body.classList.toggle("stale", !fresh);
-    document.getElementById("stale").hidden = Boolean(fresh);
-    const reason = page?.querySelector("#problem, .notice.bad")?.textContent;
-    if (!fresh) document.querySelector("#stale strong").textContent = reason || "The server is not responding.";
-    else replaceParts(live, fresh);
+    const fresh = await loadPart(`${location.pathname}?live=yes`, "[data-live]");
+    if (fresh) replaceParts(live, fresh);
   }
   setTimeout(refresh, REFRESH_MS, live);
+}
+
+// The accounts that were ticked one by one, each with its name. They outlast the rows in which they were ticked.
+const ticked = new Map();
+
+// Keeps the box for all accounts and the boxes of the rows in agreement. A search replaces them, so the document listens.
+function followSelection({ target }) {
+  const form = target.closest("[data-selection]");
+  if (!form) return;
+  const all = form.elements._all;
+  const boxes = form.querySelectorAll("[name=_account]");
+  if (target === all) {
+    boxes.forEach((box) => { box.checked = all.checked; });
+    if (!all.checked) ticked.clear();
+    return;
+  }
+  all.checked = false;
+  for (const box of boxes) {
+    if (box.checked) ticked.set(box.value, box.closest("label, td").querySelector("bdi").textContent);
+    else ticked.delete(box.value);
+  }
+}
+
+// Ticks the same accounts in a new list. Those that it lacks get a box above it, so that none is changed unseen.
+function restoreTicks() {
+  const form = document.querySelector("[data-selection]");
+  if (!form) return;
+  const boxes = [...form.querySelectorAll("[name=_account]")];
+  const others = Object.assign(document.createElement("div"), { className: "also" });
+  for (const [account, name] of ticked) {
+    const box = boxes.find((one) => one.value === account);
+    if (box) {
+      box.checked = true;
+      continue;
+    }
+    const label = Object.assign(document.createElement("label"), { className: "check", title: account });
+    label.append(
+      Object.assign(document.createElement("input"), { type: "checkbox", name: "_account", value: account, checked: true }),
+      Object.assign(document.createElement("bdi"), { textContent: name }));
+    others.append(label);
+  }
+  if (!others.hasChildNodes()) return;
+  others.prepend("Also selected:");
+  form.querySelector(".selection").after(others);
+}
+
+// Hands the ticks to the next page, if that is the same list with another filter or its next page.
+function carryTicks(search) {
+  const key = `ticked ${location.pathname}`;
+  for (const [account, name] of JSON.parse(sessionStorage.getItem(key)) ?? []) ticked.set(account, name);
+  sessionStorage.removeItem(key);
+  restoreTicks();
+  const save = () => sessionStorage.setItem(key, JSON.stringify([...ticked]));
+  search.addEventListener("submit", save);
+  document.addEventListener("click", ({ target }) => {
+    if (target.closest("#results > footer a")) save();
+  });
 }
 
 function searchWhileTyping(form) {
@@ -41,10 +129,10 @@ function searchWhileTyping(form) {
     running?.abort();
     running = new AbortController();
     const address = `${location.pathname}?${new URLSearchParams(new FormData(form))}`;
-    const results = (await load(address, running.signal).catch(() => null))?.getElementById("results");
+    const results = await loadPart(address, "#results", running.signal);
     if (!results) return;
-    results.querySelectorAll("time[datetime]").forEach((time) => showLocalTime(time));
     document.getElementById("results").replaceWith(results);
+    restoreTicks();
     history.replaceState(null, "", address);
   };
   form.addEventListener("input", () => {
@@ -55,17 +143,25 @@ function searchWhileTyping(form) {
   form.querySelectorAll("select").forEach((menu) => menu.addEventListener("change", () => {
     // A group belongs to one domain.
     if (menu.name === "domain" && form.elements.group) form.elements.group.value = "";
-    form.submit();
+    form.requestSubmit();
   }));
 }
 
-// Keeps the box for all accounts and the boxes of the rows in agreement. A search replaces them, so the document listens.
-function followSelection({ target }) {
-  const form = target.closest("[data-selection]");
-  if (!form) return;
-  const all = form.elements._all;
-  if (target === all) form.querySelectorAll("[name=_account]").forEach((box) => { box.checked = all.checked; });
-  else all.checked = false;
+// Replaces the parts of a page that depend on the chosen domain, such as its groups. The other fields keep their text.
+function followDomain(menu) {
+  let running;
+  if (!document.querySelector("[data-of-domain]")) return;
+  menu.addEventListener("change", async () => {
+    running?.abort();
+    running = new AbortController();
+    const address = new URL(location);
+    address.searchParams.set(menu.name, menu.value);
+    const fresh = await loadPart(address, "main:has([data-of-domain])", running.signal);
+    for (const part of fresh?.querySelectorAll("[data-of-domain]") ?? []) {
+      document.getElementById(part.id)?.replaceWith(part);
+      part.querySelectorAll("[data-all]").forEach((button) => offerAll(button));
+    }
+  });
 }
 
 // Lists the people whose name or address has the text that is being typed. In a text area, that is the last line.
@@ -130,37 +226,42 @@ function offerPrint(button) {
   button.addEventListener("click", () => window.print());
 }
 
-// Puts the text of a file into its field. Spreadsheets also save UTF-16. An older encoding cannot be told from the bytes.
-function offerFile(chooser) {
-  chooser.hidden = false;
-  chooser.addEventListener("change", async () => {
+// Puts the bytes of a file into its field, as a data: URL that the server reads. The field is hidden while it holds one.
+function offerFile(box) {
+  const field = document.getElementById(box.dataset.fill);
+  const chooser = box.querySelector("input"), note = box.querySelector("p");
+  const show = () => {
+    field.hidden = /^data:[^,]*;base64,/.test(field.value);
+    note.hidden = !field.hidden;
+  };
+  const fill = (value) => {
+    field.value = value;
+    show();
+  };
+  // Otherwise the browser reports no change if the same file is chosen again.
+  chooser.addEventListener("click", () => { chooser.value = ""; });
+  chooser.addEventListener("change", () => {
     if (chooser.files.length === 0) return;
-    const bytes = new Uint8Array(await chooser.files[0].arrayBuffer());
-    const field = document.getElementById(chooser.dataset.fill);
-    const encoding = { 0xff: "utf-16le", 0xfe: "utf-16be" }[bytes[0]] ?? "utf-8";
-    const refusal = chooser.nextElementSibling;
-    // The files of Excel and LibreOffice are ZIP archives.
-    if (String.fromCharCode(...bytes.subarray(0, 4)) === "PK\x03\x04") {
-      field.value = chooser.value = "";
-      refusal.textContent = "This is not a CSV file. Save it as “CSV UTF-8”, and choose it again.";
-      return;
-    }
-    try {
-      field.value = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-      refusal.textContent = "";
-    } catch {
-      field.value = chooser.value = "";
-      refusal.textContent = "This file is not in UTF-8. Save it as UTF-8 (in a spreadsheet, as “CSV UTF-8”), and choose it again.";
-    }
+    fill("");
+    const reader = new FileReader();
+    reader.addEventListener("load", () => fill(reader.result));
+    reader.addEventListener("error", () => { chooser.value = ""; });
+    reader.readAsDataURL(chooser.files[0]);
   });
+  note.querySelector("button").addEventListener("click", () => {
+    chooser.value = "";
+    fill("");
+    field.focus();
+  });
+  // The browser restores the field after "Back".
+  addEventListener("pageshow", show);
+  show();
+  box.hidden = false;
 }
 
-// A double click would create two invitations, and show only one. The style sheet shows that the form is under way.
-function sendOnce(form) {
-  form.addEventListener("submit", (event) => {
-    if (form.ariaBusy) event.preventDefault();
-    form.ariaBusy = "true";
-  });
+// The style sheet shows that the form is under way.
+function showProgress(form) {
+  form.addEventListener("submit", () => { form.ariaBusy = "true"; });
   addEventListener("pageshow", () => { form.ariaBusy = null; });
 }
 
@@ -168,6 +269,8 @@ const each = (selector, action) => document.querySelectorAll(selector).forEach((
 each("nav [aria-current]", (link) => { link.parentElement.scrollLeft = link.offsetLeft - link.offsetWidth; });
 each("[data-live]", (live) => setTimeout(refresh, REFRESH_MS, live));
 each("form[role=search]", searchWhileTyping);
+each("form[role=search]", carryTicks);
+each("[data-domain]", followDomain);
 document.addEventListener("change", followSelection);
 each("[data-people]", suggestPeople);
 each("time[datetime]", showLocalTime);
@@ -175,5 +278,5 @@ each("[data-all]", offerAll);
 each("[data-copy]", offerCopy);
 each("[data-print]", offerPrint);
 each("[data-fill]", offerFile);
-each("form[method=post]", sendOnce);
+each("form[method=post]", showProgress);
 each("form[data-submit]", (form) => form.requestSubmit());

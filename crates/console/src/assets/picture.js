@@ -3,7 +3,8 @@ const PIXELS = 192;
 const chooser = document.getElementById("file");
 
 document.getElementById("chooser").hidden = false;
-chooser.addEventListener("change", async () => {
+
+async function fillField() {
   const field = chooser.form.elements.picture;
   field.value = "";
   chooser.setCustomValidity("");
@@ -20,4 +21,19 @@ chooser.addEventListener("change", async () => {
     chooser.setCustomValidity(chooser.dataset.refusal);
     chooser.reportValidity();
   }
+}
+
+// A large photo takes a moment, so the form waits for it. A file that is no picture stops the form.
+let pending = null;
+chooser.addEventListener("change", () => {
+  pending = Promise.resolve(pending).then(fillField);
+  const own = pending;
+  own.then(() => { if (pending === own) pending = null; });
+});
+chooser.form.addEventListener("submit", async (event) => {
+  if (!pending) return;
+  event.preventDefault();
+  await pending;
+  // The browser ignores a request while it is still dispatching this event.
+  setTimeout(() => chooser.form.requestSubmit());
 });

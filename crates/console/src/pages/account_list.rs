@@ -1,23 +1,26 @@
 //! The search for accounts, and its results, among which people select.
 
+use std::cmp::Reverse;
+
 use askama::Template;
+use stentor_admin::inputs::TimeInput;
 use stentor_admin::operations::people::group_list::GroupEntry;
 use stentor_admin::operations::people::user_list::{self, UserEntry};
 use stentor_admin::operations::people::user_selection::{self, AccountSelection};
 use stentor_admin::operations::people::{
-    enabling, group_moves, groups, restrictions, user_batches, user_trash,
+    ban, enabling, group_moves, groups, restrictions, user_batches, user_trash,
 };
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
-use super::accounts::{link, state};
+use super::accounts::{disabled_cell, link, state};
 use super::joining::invited_table;
-use crate::humanize::{ago, number};
+use crate::humanize::{ago, capital, number};
 use crate::inputs::first_group_entries;
 use crate::limits::PAGE_ROWS;
 use crate::people::with_people;
 use crate::request::{ConsoleRequest, parse_optional};
 use crate::selection::{DISABLED_STATE, SelectionBar};
-use crate::view::{ConsolePage, TableCard, TableCell};
+use crate::view::{ConsolePage, StatusTone, TableCard, TableCell};
 
 /// The search field, with a menu of groups.
 #[derive(Template)]
@@ -33,8 +36,23 @@ struct AccountSearchForm {
     group: String,
     groups: Vec<GroupEntry>,
     has_more_groups: bool,
-    /// Whether the list is limited to the disabled accounts. `None` if the person cannot do that.
-    is_only_disabled: Option<bool>,
+    /// `None` if the person cannot use them.
+    filters: Option<AccountFilters>,
+}
+
+/// The limits of the list that need `user.select`.
+struct AccountFilters {
+    is_only_disabled: bool,
+    /// The beginning of the period in which the accounts were created, as it was typed.
+    since: String,
+    /// The end of that period.
+    before: String,
+}
+
+impl AccountFilters {
+    fn has_period(&self) -> bool {
+        !self.since.is_empty() || !self.before.is_empty()
+    }
 }
 
 impl AccountSearchForm {
@@ -49,9 +67,13 @@ pub(super) async fn add(page: &mut ConsolePage, request: &ConsoleRequest) -> Ope
     let text = request.parameter("q");
     let host = request.parameter("domain");
     let group = request.parameter("group");
-    let is_only_disabled = request.parameter("state") == DISABLED_STATE;
-    let table = if is_only_disabled {
-        disabled_accounts(request, text, host, group).await?
+    let filters = AccountFilters {
+        is_only_disabled: request.parameter("state") == DISABLED_STATE,
+        since: request.parameter("since").to_owned(),
+        before: request.parameter("before").to_owned(),
+    };
+    let table = if filters.is_only_disabled || filters.has_period() {
+        filtered_accounts(request, &filters, text, host, group).await?
     } else {
         results(request, text, host, group).await?
     };
@@ -75,9 +97,7 @@ pub(super) async fn add(page: &mut ConsolePage, request: &ConsoleRequest) -> Ope
         group: group.to_owned(),
         groups,
         has_more_groups,
-        is_only_disabled: request
-            .is_available(&user_selection::SelectUsers::METADATA)
-            .then_some(is_only_disabled),
+        filters: request.is_available(&user_selection::SelectUsers::METADATA).then_some(filters),
     });
     page.add(table);
     Ok(())
@@ -127,6 +147,7 @@ async fn results(
             host,
             prefix: parse_optional("prefix", text)?,
             limit: Some(PAGE_ROWS as u16),
+            ..user_list::ListUsers::default()
         };
         let ResultPage { entries, has_more, .. } = request.call(&input).await?;
         table.empty = match text {
@@ -143,32 +164,57 @@ async fn results(
     with_people(request, table).await
 }
 
-/// A page of the disabled accounts that match the search.
-async fn disabled_accounts(
+/// A page of the accounts that match the search and the filters. With a period, the newest come first.
+async fn filtered_accounts(
     request: &ConsoleRequest,
+    filters: &AccountFilters,
     text: &str,
     host: &str,
     group: &str,
 ) -> OperationResult<TableCard> {
+    let (columns, empty): (&[&str], _) = match filters.has_period() {
+        true => (&["Account", "State", "Created"], "No account of this period matches."),
+        false => (&["Account", "State"], "No disabled account matches."),
+    };
+    let mut table = TableCard { is_result: true, ..TableCard::new("", columns, empty) };
+    // The page searches while the person types, so a time may be incomplete.
+    let times = (parse_time(&filters.since), parse_time(&filters.before));
+    let (created_since, created_before) = match times {
+        (Ok(since), Ok(before)) => (since, before),
+        (Err(advice), _) | (_, Err(advice)) => {
+            table.empty = format!("{}.", capital(advice));
+            return Ok(table);
+        }
+    };
     let input = user_selection::SelectUsers {
         search: parse_optional("search", text)?,
         group: parse_optional("group", group)?,
         host: parse_optional("host", host)?,
-        disabled: true,
+        disabled: filters.is_only_disabled,
+        created_since,
+        created_before,
         among: Vec::new(),
     };
-    let AccountSelection { accounts, disabled } = request.call(&input).await?;
-    let mut table = TableCard {
-        is_result: true,
-        selection: selection_bar(request, "Select all that match"),
-        ..TableCard::new("", &["Account", "State"], "No disabled account matches.")
-    };
+    let AccountSelection { mut accounts, disabled, created } = request.call(&input).await?;
+    accounts.sort_by_key(|jid| Reverse(created.get(jid)));
     let (shown, pages) = request.page_of(&accounts, String::as_str);
     for jid in shown {
-        table.add(vec![link(jid), state(disabled.get(jid), false)], []);
+        let state = disabled.get(jid).map_or(TableCell::badge("Enabled", StatusTone::Plain), disabled_cell);
+        let mut cells = vec![link(jid), state];
+        cells.extend(created.get(jid).map(|time| TableCell::second(time)));
+        table.add(cells, []);
     }
     table.pages = pages;
+    table.selection = selection_bar(request, "Select all that match");
+    if filters.has_period() {
+        table.remark =
+            "Accounts whose time of creation is unknown, such as imported ones, are left out.".to_owned();
+    }
     with_people(request, table).await
+}
+
+fn parse_time(text: &str) -> Result<Option<TimeInput>, &'static str> {
+    if text.is_empty() { Ok(None) } else { text.parse().map(Some) }
 }
 
 fn cells(user: &UserEntry) -> Vec<TableCell> {
@@ -176,7 +222,7 @@ fn cells(user: &UserEntry) -> Vec<TableCell> {
     let seen = user.seen_seconds.map_or("never".to_owned(), ago);
     vec![
         link(&user.jid),
-        state(user.disabled.as_ref(), user.sessions > 0),
+        state(user.disabled.as_ref(), user.is_online, user.sessions > 0),
         TableCell::text(sessions),
         TableCell::text(seen),
     ]
@@ -202,6 +248,7 @@ fn selection_bar(request: &ConsoleRequest, all_label: &str) -> Option<SelectionB
         ("Lift the restriction", &restrictions::UnrestrictUsers::METADATA),
         ("Disable", &user_batches::DisableUsers::METADATA),
         ("Enable", &enabling::EnableUsers::METADATA),
+        ("Ban", &ban::BanAddresses::METADATA),
         ("Delete", delete),
     ];
     SelectionBar::new(request, all_label.to_owned(), &operations)

@@ -15,7 +15,7 @@ use stentor_admin::operations::programs::nodes;
 use stentor_admin::operations::server::push;
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
-use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, rooms};
+use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, mutes, rooms};
 use crate::export::export_url;
 use crate::humanize::{ago, duration, number, sentence, time};
 use crate::inputs::first_group_entries;
@@ -41,7 +41,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     );
     page.set_actions([
         Some(PageLink::new("Export CSV", export_address(request, host).await)),
-        request.action("Import CSV", &sheet::ImportSheet::METADATA, &[("host", host)]),
+        request.action("Import a list", &sheet::ImportSheet::METADATA, &[("host", host)]),
         request.action("Create an account", &user_onboarding::OnboardUser::METADATA, &[("host", host)]),
         request
             .action("Invite somebody", &invitations::InvitePerson::METADATA, &[("host", host)])
@@ -58,7 +58,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     Ok(page)
 }
 
-/// The address of the list that "Import CSV" reads. A person who may not see names gets the bare accounts.
+/// The address of the list that "Import a list" reads. A person who may not see names gets the bare accounts.
 async fn export_address(request: &ConsoleRequest, host: &str) -> String {
     if !request.may_call(&sheet::ExportSheet::METADATA) {
         export_url(&user_list::ListUsers::METADATA, &[("host", host)])
@@ -70,12 +70,26 @@ async fn export_address(request: &ConsoleRequest, host: &str) -> String {
     }
 }
 
-pub(super) fn state(disabled: Option<&DisabledEntry>, is_online: bool) -> TableCell {
-    match (disabled, is_online) {
-        (Some(disabled), _) => disabled_cell(disabled),
-        (None, true) => TableCell::badge("Online", StatusTone::Good),
-        (None, false) => TableCell::badge("Offline", StatusTone::Plain),
+pub(super) fn state(disabled: Option<&DisabledEntry>, is_online: bool, has_session: bool) -> TableCell {
+    match disabled {
+        Some(disabled) => disabled_cell(disabled),
+        None if is_online => TableCell::badge("Online", StatusTone::Good),
+        None if has_session => waiting_to_resume(),
+        None => TableCell::badge("Offline", StatusTone::Plain),
     }
+}
+
+/// The address from which a session is connected.
+pub(super) fn peer_cell(session: &sessions::SessionEntry) -> TableCell {
+    if session.is_online {
+        TableCell::text(session.peer.as_deref().unwrap_or_default())
+    } else {
+        waiting_to_resume()
+    }
+}
+
+fn waiting_to_resume() -> TableCell {
+    TableCell::badge("Waiting to resume", StatusTone::Warn)
 }
 
 /// The badge of a disabled account, with the reason below it.
@@ -102,9 +116,9 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     let mut page = ConsolePage::new(ACCOUNTS, jid);
     if let Some(profile) = people::profiles(request, &[jid]).await?.get(jid) {
         page.avatar = Some(people::avatar(profile));
-        if let Some(name) = profile.name.clone() {
-            page.title = name;
-            page.intro = jid.to_owned();
+        if let Some(name) = profile.names.main() {
+            page.title = name.to_owned();
+            page.intro = people::address_and_own_name(profile);
         }
     }
     page.back = Some(PageLink::new("Accounts", ACCOUNTS));
@@ -120,6 +134,8 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     if user.keeps_restriction {
         facts.push(("Restricted".to_owned(), TableCell::text("Yes, by a former group")));
     }
+    let created = user.created.as_deref().map_or(TableCell::text("unknown"), TableCell::time);
+    facts.push(("Created".to_owned(), created));
     let count = number(user.contacts);
     let contacts = action("", &contacts::ListContacts::METADATA)
         .map_or(TableCell::text(&count), |list| TableCell::link(&count, list.href));
@@ -180,7 +196,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
 fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetails, may_change: bool) {
     let jid = user.jid.as_str();
     let is_disabled = user.disabled.is_some();
-    page.state = Some(state(user.disabled.as_ref(), !user.sessions.is_empty()).with_note(""));
+    page.state = Some(state(user.disabled.as_ref(), user.is_online, !user.sessions.is_empty()).with_note(""));
     if let Some(disabled) = &user.disabled {
         let mut sentences =
             Vec::from_iter(disabled.reason.as_deref().map(|reason| format!("Reason: {}", sentence(reason))));
@@ -188,6 +204,13 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
         page.add(NoticeBox {
             lead: format!("Disabled {}.", ago(disabled.age_seconds)),
             ..NoticeBox::new(StatusTone::Bad, sentences.join(" "))
+        });
+    }
+    if let Some(mute) = &user.muted {
+        let reason = mute.reason.as_deref().map(|reason| format!("Reason: {}", sentence(reason)));
+        page.add(NoticeBox {
+            lead: format!("Muted until {}.", time(&mute.until)),
+            ..NoticeBox::new(StatusTone::Warn, reason.unwrap_or_default())
         });
     }
     if !may_change {
@@ -211,6 +234,10 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
     };
     let is_banned = causes.contains(&DisableCause::Banned);
     let unban = if is_banned { action("Lift the ban", &ban_list::UnbanAddress::METADATA) } else { None };
+    let mute = match &user.muted {
+        Some(mute) => mutes::lift_action(request, mute),
+        None => mutes::mute_action(request, "Mute", jid, ""),
+    };
     let delete = if request.undo_delete_days() > 0 {
         request.action(
             "Delete",
@@ -226,6 +253,7 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
     };
     page.set_actions([
         reset.map(PageLink::main),
+        mute,
         unban,
         switch,
         action("Ban", &ban::BanAddress::METADATA),
@@ -313,13 +341,13 @@ fn sessions(request: &ConsoleRequest, user: &UserDetails, may_change: bool) -> T
         TableCard::new("Sessions", &["Resource", "From", "Online for"], "No client is connected.");
     for session in &user.sessions {
         let resource = session.jid.split_once('/').map_or("", |(_, resource)| resource);
-        let peer = session
-            .peer
-            .as_deref()
-            .map_or(TableCell::badge("Waiting to resume", StatusTone::Warn), TableCell::text);
         let end = request.action("End", &sessions::KickSessions::METADATA, &[("jid", &session.jid)]);
         table.add(
-            vec![TableCell::text(resource), peer, TableCell::text(duration(session.age_seconds))],
+            vec![
+                TableCell::text(resource),
+                peer_cell(session),
+                TableCell::text(duration(session.age_seconds)),
+            ],
             [if may_change { end } else { None }],
         );
     }

@@ -16,10 +16,8 @@ pub(super) async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest)
         return Ok(());
     }
     let input = user_list::ListUsers {
-        host: None,
-        prefix: None,
         limit: Some(INLINE_COUNT_ACCOUNTS_MAX as u16),
-        after: None,
+        ..user_list::ListUsers::default()
     };
     let first = request.call(&input).await?;
     if first.has_more {

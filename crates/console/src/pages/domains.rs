@@ -1,14 +1,14 @@
-//! The list of domains, and that of their certificates.
+//! The list of domains.
 
-use stentor_admin::operations::domains::certificates::{self, CertificateEntry};
 use stentor_admin::operations::domains::hosted::{self, DomainEntry};
-use stentor_admin::operations::server::dns;
+use stentor_admin::operations::domains::s2s;
+use stentor_admin::operations::server::{dns, overview};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
-use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
+use super::{ACCOUNTS, DOMAINS, GROUPS, OptionalPart, ROOMS, SERVERS};
 use crate::humanize::{capital, sentence};
-use crate::request::{ConsoleRequest, parse_optional};
-use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell, address};
+use crate::request::{ConsoleRequest, parse_optional, parse_required};
+use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell, address};
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
@@ -17,7 +17,10 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut table = TableCard::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
         let tone = if state == "open" { StatusTone::Good } else { StatusTone::Warn };
-        let erasing = step.as_ref().map(|step| format!("erasing {step}")).unwrap_or_default();
+        let erasing = step
+            .as_ref()
+            .map(|step| format!("erasing {step}, once their messages are delivered"))
+            .unwrap_or_default();
         let settings =
             profile.as_ref().map_or("configuration file".to_owned(), |name| format!("profile {name}"));
         let tenant = tenant.as_ref().map(|name| format!("tenant {name}")).unwrap_or_default();
@@ -53,57 +56,48 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
             request.action("Add domains", &hosted::AddDomain::METADATA, &[]).map(PageLink::main),
         ]);
     }
+    let removed: Vec<&str> =
+        entries.iter().filter(|entry| entry.step.is_some()).map(|entry| entry.domain.as_str()).collect();
+    add_removal_delays(&mut page, request, &removed).await?;
     page.add(table);
     Ok(page)
 }
 
-pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let after = parse_optional("after", request.parameter("after"))?;
-    let ResultPage { entries, has_more, .. } =
-        request.call(&certificates::ListCertificates { after }).await?;
-    let mut table = TableCard::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
-    let change = |label, metadata, domain: &str| {
-        if request.caller.domain.is_none() {
-            request.action(label, metadata, &[("domain", domain)])
-        } else {
-            None
-        }
-    };
-    for CertificateEntry { domain, source, names, expires, order, error, .. } in &entries {
-        let (text, tone) = match source.as_str() {
-            "none" if order.is_some() => ("Ordered", StatusTone::Warn),
-            "none" => ("Missing", StatusTone::Bad),
-            "acme" => ("Renews automatically", StatusTone::Good),
-            "added" => ("Stored", StatusTone::Plain),
-            "files" => ("File", StatusTone::Plain),
-            _ => ("Wildcard", StatusTone::Plain),
-        };
-        let cells = vec![
-            TableCell::text(domain).with_note(
-                names.iter().filter(|name| *name != domain).cloned().collect::<Vec<_>>().join(", "),
-            ),
-            TableCell::badge(text, if error.is_some() { StatusTone::Bad } else { tone })
-                .with_note(error.as_deref().map(sentence).unwrap_or_default()),
-            expires.as_deref().map_or(TableCell::text(""), TableCell::time),
-        ];
-        let actions = [
-            if order.is_some() {
-                change("Order now", &certificates::RenewCertificate::METADATA, domain)
-            } else {
-                change("Upload", &certificates::AddCertificate::METADATA, domain)
-            },
-            if matches!(source.as_str(), "acme" | "added") {
-                change("Delete", &certificates::RemoveCertificate::METADATA, domain)
-            } else {
-                None
-            },
-        ];
-        table.add(cells, actions);
+/// Names each unreachable server for which one of these domains has messages. Their removal waits for it.
+pub(crate) async fn add_removal_delays(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    domains: &[&str],
+) -> OperationResult<()> {
+    if domains.is_empty()
+        || !request.is_configured(OptionalPart::Federation)
+        || !request.may_call(&s2s::ShowRemoteDomain::METADATA)
+    {
+        return Ok(());
     }
-    let last = if has_more { entries.last() } else { None };
-    table.pages = request.paging_links(last.map(|last| last.domain.as_str()));
-    let mut page = ConsolePage::new(CERTIFICATES, "Certificates");
-    page.intro = "Clients and other servers can only connect to a domain that has a certificate.".to_owned();
-    page.add(table);
-    Ok(page)
+    for server in request.call(&overview::ShowOverview {}).await?.unreachable {
+        if request.host_of_domain(&server.domain).is_some() {
+            continue;
+        }
+        let input = s2s::ShowRemoteDomain { domain: parse_required("domain", &server.domain)? };
+        let links = request.call(&input).await?.links;
+        let senders: Vec<String> = links
+            .iter()
+            .filter(|link| link.waiting > 0)
+            .filter_map(|link| request.host_of_domain(&link.from))
+            .collect();
+        for domain in domains.iter().filter(|domain| senders.iter().any(|sender| sender == **domain)) {
+            let text = format!(
+                "Messages for that server are not delivered yet. {} The removal ends when the server is back, or the \
+                 messages expire.",
+                sentence(&server.reason)
+            );
+            page.add(NoticeBox {
+                lead: format!("The removal of {domain} waits for {}.", server.domain),
+                link: Some(PageLink::new("See the server", address(SERVERS, &[("show", &server.domain)]))),
+                ..NoticeBox::new(StatusTone::Warn, text)
+            });
+        }
+    }
+    Ok(())
 }

@@ -8,8 +8,8 @@ use stentor_admin::{Operation, OperationResult, ResultPage};
 use super::joining::invited_table;
 use super::{GROUPS, ROOMS, accounts};
 use crate::group_forms::{self, GroupTask, TASK_FIELD};
-use crate::humanize::{capital, number, sentence};
-use crate::inputs::first_group_entries;
+use crate::humanize::{capital, count, number, sentence};
+use crate::inputs::first_groups_with_invited;
 use crate::limits::PAGE_ROWS;
 use crate::people::with_people;
 use crate::request::{ConsoleRequest, parse_optional};
@@ -52,7 +52,11 @@ async fn results(request: &ConsoleRequest, text: &str, host: &str) -> OperationR
         table.pages = pages;
         entries
     } else {
-        let input = group_list::SearchGroups { text: text.to_owned(), host: parse_optional("host", host)? };
+        let input = group_list::SearchGroups {
+            text: text.to_owned(),
+            host: parse_optional("host", host)?,
+            invited: true,
+        };
         let matches = request.call(&input).await?;
         table.empty = format!("No group's name contains “{text}”.");
         if matches.has_more {
@@ -73,12 +77,13 @@ async fn page_of_all(
     request: &ConsoleRequest,
     host: &str,
 ) -> OperationResult<(Vec<GroupEntry>, Vec<PageLink>)> {
-    let (all, has_more) = first_group_entries(request, host).await?;
+    let (all, has_more) = first_groups_with_invited(request, host).await?;
     if !has_more {
         let (shown, pages) = request.page_of(&all, |entry| &entry.group);
         return Ok((shown.to_vec(), pages));
     }
     let input = group_list::ListGroups {
+        invited: true,
         after: parse_optional("after", request.parameter("after"))?,
         host: parse_optional("host", host)?,
         prefix: None,
@@ -91,13 +96,14 @@ async fn page_of_all(
 }
 
 fn size(entry: &GroupEntry) -> TableCell {
-    let note = match (entry.has_everybody, entry.is_restricted) {
-        (true, true) => "everybody, restricted",
-        (true, false) => "everybody",
-        (false, true) => "restricted",
-        (false, false) => "",
-    };
-    TableCell::text(number(entry.size as u64)).with_note(note)
+    let mut notes = Vec::from_iter(entry.invited_remark());
+    if entry.has_everybody {
+        notes.push("everybody".to_owned());
+    }
+    if entry.is_restricted {
+        notes.push("restricted".to_owned());
+    }
+    TableCell::text(number(entry.size as u64)).with_note(notes.join(", "))
 }
 
 fn room(entry: &GroupEntry) -> TableCell {
@@ -134,10 +140,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         ));
     }
     let restriction = if entry.is_restricted { "Yes: the members reach only their own groups" } else { "No" };
-    let further = match invited.len() {
-        _ if entry.has_everybody => "Everybody, also new accounts".to_owned(),
-        0 => String::new(),
-        count => format!("and {} invited", number(count as u64)),
+    let further = if entry.has_everybody {
+        "Everybody, also new accounts".to_owned()
+    } else {
+        entry.invited_remark().unwrap_or_default()
     };
     let properties = [
         ("Members", TableCell::text(number(entry.size as u64)).with_note(further)),
@@ -155,6 +161,14 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     }
     if !invited.is_empty() {
         page.add(invited_table(request, &invited));
+    }
+    let unnamed = entry.invited_count.unwrap_or(0).saturating_sub(invited.len());
+    if unnamed > 0 {
+        let text = format!(
+            "“Invitations” lists {} to this group without a username.",
+            count(unnamed as u64, "invitation")
+        );
+        page.add(NoticeBox::new(StatusTone::Plain, text));
     }
     Ok(page)
 }
@@ -180,14 +194,17 @@ fn changes(request: &ConsoleRequest, entry: &GroupEntry, list: &str) -> Vec<Page
         request.action(task.title, &groups::ChangeGroup::METADATA, &[("group", group), (TASK_FIELD, task.id)])
     };
     let restriction = if entry.is_restricted { group_forms::LIFT_RESTRICTION } else { group_forms::RESTRICT };
+    let deletion =
+        request.action("Delete", &groups::DeleteGroup::METADATA, &[("group", group), ("_next", list)]);
+    if entry.is_dormant {
+        return button(&restriction).into_iter().chain(deletion).collect();
+    }
     if entry.is_directory {
         return button(&restriction).into_iter().collect();
     }
     let room = if entry.room.is_some() { group_forms::DETACH_ROOM } else { group_forms::ADD_ROOM };
     let everybody = if entry.has_everybody { group_forms::STOP_ADDING } else { group_forms::ADD_EVERYBODY };
     let tasks = [group_forms::RENAME, room, restriction, everybody];
-    let deletion =
-        request.action("Delete", &groups::DeleteGroup::METADATA, &[("group", group), ("_next", list)]);
     tasks.iter().filter_map(button).chain(deletion).collect()
 }
 

@@ -1,25 +1,18 @@
-//! The programs that the settings connect with the server: components, webhooks and directories.
+//! The programs that the settings connect with the server: components and webhooks.
 
-use stentor_admin::operations::people::ldap;
 use stentor_admin::operations::programs::components::{self, ComponentEntry};
-use stentor_admin::operations::programs::webhooks::{self, WebhookList};
+use stentor_admin::operations::programs::webhooks::{self, WebhookEntry, WebhookList};
 use stentor_admin::{Operation, OperationResult};
 
-use super::{COMPONENTS, LDAP, WEBHOOKS};
+use super::{COMPONENTS, WEBHOOKS};
 use crate::humanize::{number, sentence};
-use crate::request::{ConsoleRequest, parse_required};
+use crate::request::ConsoleRequest;
 use crate::view::{ConsolePage, StatusTone, TableCard, TableCell};
 
 fn page(section: &'static str, title: &str, intro: &str, table: TableCard) -> ConsolePage {
     let mut page = ConsolePage { intro: intro.to_owned(), ..ConsolePage::new(section, title) };
     page.add(table);
     page
-}
-
-fn state(failure: Option<&str>) -> TableCell {
-    failure.map_or(TableCell::badge("Works", StatusTone::Good), |why| {
-        TableCell::badge("Fails", StatusTone::Bad).with_note(sentence(why))
-    })
 }
 
 pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
@@ -51,14 +44,16 @@ pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<Cons
 
 pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let WebhookList { webhooks } = request.call(&webhooks::ListWebhooks {}).await?;
-    let columns = ["Webhook", "State", "Queued events", "Last delivery"];
+    let columns = ["Webhook", "State", "Queued events", "Lost events", "Last delivery", "Next attempt"];
     let mut table = TableCard::new("", &columns, "No webhooks are configured.");
     for webhook in webhooks {
         let cells = vec![
-            TableCell::text(&webhook.name).with_note(webhook.receiver),
-            state(webhook.failure.as_deref()),
+            TableCell::text(&webhook.name).with_note(&webhook.receiver),
+            webhook_state(&webhook),
             TableCell::text(number(webhook.backlog_events)),
+            lost_events(&webhook),
             webhook.delivered.as_deref().map_or(TableCell::text("never"), TableCell::time),
+            webhook.next_attempt.as_deref().map_or(TableCell::text(""), TableCell::second),
         ];
         table.add(
             cells,
@@ -73,29 +68,18 @@ pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<Consol
     ))
 }
 
-pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let mut table =
-        TableCard::new("", &["Domain", "State", "People", "Last sync"], "No domain uses an LDAP directory.");
-    for domain in request.domains().await {
-        let values = [("domain", domain.as_str())];
-        let input = ldap::ShowLdapStatus { domain: parse_required("domain", &domain)? };
-        let [state, people, ended] = match request.call(&input).await {
-            Ok(report) => [
-                state(report.error.as_deref()),
-                TableCell::text(number(report.people)),
-                TableCell::time(&report.ended),
-            ],
-            Err(error) if error.is_permanent || error.message.contains("not served") => continue,
-            Err(error) if error.http_status() == 404 => {
-                [TableCell::badge("No sync yet", StatusTone::Plain), TableCell::text(""), TableCell::text("")]
-            }
-            Err(error) => return Err(error),
-        };
-        let actions = [
-            request.action("Details", &ldap::ShowLdapStatus::METADATA, &values),
-            request.action("Sync now", &ldap::SyncLdap::METADATA, &values),
-        ];
-        table.add(vec![TableCell::text(&domain), state, people, ended], actions);
+fn webhook_state(webhook: &WebhookEntry) -> TableCell {
+    match (&webhook.failure, &webhook.delivered) {
+        (Some(why), _) => TableCell::badge("Fails", StatusTone::Bad).with_note(sentence(why)),
+        (None, Some(_)) => TableCell::badge("Works", StatusTone::Good),
+        (None, None) => TableCell::badge("Nothing delivered yet", StatusTone::Plain),
     }
-    Ok(page(LDAP, "LDAP", "Domains whose accounts and groups are synced from an LDAP directory.", table))
+}
+
+fn lost_events(webhook: &WebhookEntry) -> TableCell {
+    match webhook.dropped_total {
+        0 => TableCell::text("0"),
+        lost => TableCell::badge(format!("{} lost", number(lost)), StatusTone::Bad)
+            .with_note("The queue was full."),
+    }
 }

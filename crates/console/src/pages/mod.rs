@@ -5,11 +5,15 @@ mod account_list;
 pub(crate) mod accounts;
 mod activity;
 mod backups;
+mod certificates;
 mod deleted_accounts;
-mod domains;
+pub(crate) mod domains;
+pub(crate) mod files;
 mod groups;
 mod integrations;
 pub(crate) mod joining;
+pub(crate) mod ldap;
+pub(crate) mod mutes;
 mod operations;
 mod overview;
 pub(crate) mod reports;
@@ -24,13 +28,13 @@ use stentor_admin::{ControlError, Operation, OperationMetadata, OperationResult,
 use crate::request::ConsoleRequest;
 use crate::view::ConsolePage;
 
-const HOME: &str = "/console/";
+pub(crate) const HOME: &str = "/console/";
 const ACCOUNTS: &str = "/console/accounts";
 const DELETED_ACCOUNTS: &str = "/console/deleted";
 const GROUPS: &str = "/console/groups";
 const ROOMS: &str = "/console/rooms";
 const INVITATIONS: &str = "/console/invitations";
-const SPREADSHEET: &str = "/console/spreadsheet";
+pub(crate) const SPREADSHEET: &str = "/console/spreadsheet";
 pub(crate) const REPORTS: &str = "/console/reports";
 const SESSIONS: &str = "/console/sessions";
 const SPACE: &str = "/console/space";
@@ -285,10 +289,10 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (SPACE, _) => usage::space(request).await,
         (BACKUPS, _) => backups::page(request).await,
         (SETTINGS, _) => settings::page(request).await,
-        (CERTIFICATES, _) => domains::certificates(request).await,
+        (CERTIFICATES, _) => certificates::list(request).await,
         (COMPONENTS, _) => integrations::components(request).await,
         (WEBHOOKS, _) => integrations::webhooks(request).await,
-        (LDAP, _) => integrations::directories(request).await,
+        (LDAP, _) => ldap::list(request).await,
         (DOMAINS, _) => domains::list(request).await,
         (SERVERS, "") => servers::list(request).await,
         (SERVERS, domain) => servers::detail_page(request, domain).await,

@@ -3,6 +3,7 @@
 
 use actix_web::rt::time::timeout;
 use askama::Template;
+use stentor_admin::cli::command_name;
 use stentor_admin::monitor::{AlertSubject, is_crash_alert};
 use stentor_admin::operations::messages::announce;
 use stentor_admin::operations::moderation::trace;
@@ -11,7 +12,7 @@ use stentor_admin::operations::server::cluster;
 use stentor_admin::operations::server::overview::{
     self, ClusterMemberOverview, ClusterMemberState, HistoryPoint, ServerOverview,
 };
-use stentor_admin::{Operation, OperationResult};
+use stentor_admin::{OPERATIONS, Operation, OperationResult};
 
 use super::{
     BACKUPS, CERTIFICATES, COMPONENTS, HOME, LDAP, REPORTS, SERVERS, SETTINGS, SPACE, WEBHOOKS, activity,
@@ -21,6 +22,7 @@ use crate::chart::{ChartCurve, bands, curve};
 use crate::humanize::{ago, capital, count, duration, number, rounded, sentence, time};
 use crate::limits::{ACTIVITY_TIMEOUT, UNREACHABLE_NAMED_MAX};
 use crate::request::{ConsoleRequest, FormValues};
+use crate::titles::title;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell};
 
 const SLOTS: f64 = 4_096.0;
@@ -179,6 +181,14 @@ fn member_card(
     }
 }
 
+/// The link to the form that does the same as a command. `None` if the person may not use it.
+fn form_link(request: &ConsoleRequest, command: &str) -> Option<PageLink> {
+    let words = command.strip_prefix("stentor ")?;
+    let entry = OPERATIONS.iter().find(|entry| command_name(entry.metadata.name) == words)?;
+    let href = format!("/console/do/{}", entry.metadata.name);
+    request.may_call(&entry.metadata).then(|| PageLink::new(title(entry), href))
+}
+
 /// Builds the notices for health alerts, the urgent ones first. An alert that several members share appears once.
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
@@ -227,7 +237,10 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
             };
             let page =
                 menu_entries().find(|entry| entry.path == path && path != HOME && entry.is_visible(request));
-            let link = page.map(|entry| PageLink::new(format!("See “{}”", entry.label), path));
+            let link = match page {
+                Some(entry) => Some(PageLink::new(format!("See “{}”", entry.label), path)),
+                None => concern.command.as_deref().and_then(|command| form_link(request, command)),
+            };
             let members = overview.members.iter().filter(|member| member.concerns.contains(concern));
             let names = members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
             let lead = if overview.answered_by.is_some() && !concern.subject.is_cluster_wide() {

@@ -1,14 +1,16 @@
 //! The list of reports, and one report with its messages and the possible sanctions.
 
 use stentor_admin::inputs::exact_address;
+use stentor_admin::operations::messages::files::DeleteFile;
 use stentor_admin::operations::messages::rooms;
 use stentor_admin::operations::moderation::report_details::{self, ReportDetails};
 use stentor_admin::operations::moderation::reports::{self, ReportEntry};
 use stentor_admin::operations::moderation::trace;
-use stentor_admin::operations::people::{ban, ban_list, users};
+use stentor_admin::operations::people::mutes::ListMutes;
+use stentor_admin::operations::people::{ban, ban_list, cleanups, users};
 use stentor_admin::{CursorPage, Operation, OperationResult, PageCursor};
 
-use super::{REPORTS, accounts};
+use super::{REPORTS, accounts, mutes};
 use crate::custom_output::{message_table, removal_action};
 use crate::humanize::{capital, count};
 use crate::limits::PAGE_ROWS;
@@ -44,7 +46,9 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(REPORTS, "Reports");
     page.intro = "Addresses that users have blocked and reported, newest first.".to_owned();
     page.set_actions([
+        request.action("Muted people", &ListMutes::METADATA, &[]),
         request.action("Banned addresses", &ban_list::ListBans::METADATA, &[]),
+        request.action("Clean-ups", &cleanups::ListCleanups::METADATA, &[]),
         request.action("Ban an address", &ban::BanAddress::METADATA, &[]),
     ]);
     page.add(with_people(request, table).await?);
@@ -54,7 +58,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
 fn reported(report: &ReportEntry) -> TableCell {
     let note = match (&report.author, &report.resource) {
         (Some(_), Some(nickname)) => format!("as {nickname} in {}", report.reported),
-        (_, resource) => resource.clone().unwrap_or_default(),
+        (Some(_), None) => format!("through {}", report.reported),
+        (None, resource) => resource.clone().unwrap_or_default(),
     };
     TableCell::text(report.offender()).with_account(report.offender()).with_note(note)
 }
@@ -83,14 +88,14 @@ pub(super) async fn detail_page(request: &ConsoleRequest, id: &str) -> Operation
     let parties = [("jid", report.reporter.as_str()), ("other", &exact_address(&report.reported))];
     page.set_actions([request.action("Trace messages", &trace::TraceMessages::METADATA, &parties)]);
     page.add(summary(request, report).await?);
-    page.add(messages(request, &details));
+    page.add(with_people(request, messages(request, &details)).await?);
     page.add(sanctions(request, &details));
     Ok(page)
 }
 
 fn messages(
     request: &ConsoleRequest,
-    ReportDetails { report, messages, removed }: &ReportDetails,
+    ReportDetails { report, messages, removed, .. }: &ReportDetails,
 ) -> TableCard {
     let mut table = message_table(request, None, messages.clone());
     for (row, entry) in table.rows.iter_mut().zip(messages) {
@@ -118,7 +123,7 @@ fn messages(
 /// The sanctions that apply to the report and that the person may use, from mild to severe.
 fn sanctions(
     request: &ConsoleRequest,
-    ReportDetails { report, messages, removed }: &ReportDetails,
+    ReportDetails { report, messages, removed, files }: &ReportDetails,
 ) -> TableCard {
     let mut table = TableCard::new("What to do, from mild to severe", &["Effect"], "");
     let mut offer = |effect: TableCell, button: Option<PageLink>| {
@@ -138,13 +143,36 @@ fn sanctions(
     );
     // Only the messages of a room have an author.
     for entry in messages.iter().filter(|entry| entry.author.is_some() && !removed.contains(&entry.id)) {
+        let has_file = files.iter().any(|file| {
+            entry.author.as_ref() == Some(&file.account) && entry.message.stanza.contains(&file.name)
+        });
+        let (label, effect, text) = match (&entry.message.text, &entry.message.subject) {
+            (None, Some(subject)) => {
+                ("Remove the subject", "Remove this subject from the room", subject.clone())
+            }
+            (text, _) => {
+                ("Remove the message", "Remove this message from the room", text.clone().unwrap_or_default())
+            }
+        };
+        let ending = if has_file { ", and delete its file." } else { "." };
         offer(
-            TableCell::text("Remove this message from the room.")
-                .with_note(entry.message.text.clone().unwrap_or_default()),
-            removal_action(request, "Remove the message", &report.reported, entry),
+            TableCell::text(format!("{effect}{ending}")).with_note(text),
+            removal_action(request, label, &report.reported, entry),
+        );
+    }
+    for file in files {
+        let values = [("file", file.name.as_str()), ("account", file.account.as_str())];
+        offer(
+            TableCell::text("Delete this file, so that its link no longer works.")
+                .with_note(file.file_name.clone().unwrap_or_default()),
+            request.action("Delete the file", &DeleteFile::METADATA, &values),
         );
     }
     if let Some(author) = &report.author {
+        offer(
+            TableCell::text("Let the person only read in this room, for a time that you choose."),
+            mutes::mute_action(request, "Mute in the room", author, &report.reported),
+        );
         let values =
             [("room", report.reported.as_str()), ("person", author), ("affiliation", "outcast"), chosen];
         offer(
@@ -155,7 +183,15 @@ fn sanctions(
     // A domain has no account: a form would read it as the name of a local one.
     let offender = report.offender();
     let Some((_, domain)) = offender.split_once('@') else { return table };
+    // A room of this server cannot be banned.
+    if request.is_room_service(domain) {
+        return table;
+    }
     if request.may_see_accounts_of(domain) {
+        offer(
+            TableCell::text("Let the person only read in all chats and rooms, for a time that you choose."),
+            mutes::mute_action(request, "Mute", offender, ""),
+        );
         offer(
             TableCell::text("Suspend the person until you enable the account again. Nothing is deleted."),
             request.action("Disable", &users::DisableUser::METADATA, &[("jid", offender), chosen]),
@@ -163,7 +199,7 @@ fn sanctions(
     }
     offer(
         TableCell::text(
-            "Lock the person out, and delete all that they have sent to anybody. This cannot be undone.",
+            "Lock the person out, and delete their files, and their messages in all chats and rooms of this server. This cannot be undone.",
         ),
         request.action("Ban", &ban::BanAddress::METADATA, &[("jid", offender), ("_next", REPORTS)]),
     );

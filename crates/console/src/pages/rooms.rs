@@ -5,7 +5,7 @@ use stentor_admin::inputs::exact_address;
 use stentor_admin::operations::messages::{history, room_defaults, room_list, rooms};
 use stentor_admin::{FieldKind, Operation, OperationEntry, OperationResult, ResultPage};
 
-use super::ROOMS;
+use super::{ROOMS, mutes};
 use crate::export::export_url;
 use crate::generic_output::{at, plain};
 use crate::humanize::{capital, number};
@@ -118,7 +118,9 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
         let nickname = details.nicknames.get(jid).cloned().unwrap_or_default();
         let account = jid.split('/').next().unwrap_or_default();
         let ban = affiliate("Ban from the room", account, "outcast");
-        occupants.add(vec![TableCell::text(jid).with_account(account), TableCell::text(nickname)], [ban]);
+        let mute = mutes::mute_action(request, "Mute", account, room);
+        occupants
+            .add(vec![TableCell::text(jid).with_account(account), TableCell::text(nickname)], [mute, ban]);
     }
     let mut people = TableCard::new("Affiliations", &["Person", "Affiliation"], "Nobody has an affiliation.");
     for person in &details.people {
@@ -142,6 +144,9 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
             vec![TableCell::text(&field.description), TableCell::text(plain(at(&values, &[&field.name])))],
             [],
         );
+    }
+    if !details.muted.is_empty() {
+        page.add(with_people(request, mutes::table(request, &details.muted, true)).await?);
     }
     for table in [occupants, people, settings] {
         page.add(with_people(request, table).await?);

@@ -15,17 +15,13 @@ pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<Consol
     request.caller.require_role(&sessions::ListSessions::METADATA)?;
     let after = parse_optional("after", request.parameter("after"))?;
     let ResultPage { entries, has_more, .. } =
-        request.call(&sessions::ListSessions { user: None, after }).await?;
+        request.call(&sessions::ListSessions { user: None, accounts: None, after }).await?;
     let mut table = TableCard::new("", &["Account", "From", "Online for"], "No client is connected.");
     for session in &entries {
         let (account, resource) = session.jid.split_once('/').unwrap_or((&session.jid, ""));
-        let peer = session
-            .peer
-            .as_deref()
-            .map_or(TableCell::badge("Waiting to resume", StatusTone::Warn), TableCell::text);
         let cells = vec![
             accounts::link(account).with_note(resource),
-            peer,
+            accounts::peer_cell(session),
             TableCell::text(duration(session.age_seconds)),
         ];
         table

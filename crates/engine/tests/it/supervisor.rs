@@ -5,9 +5,10 @@ use std::assert_matches;
 use std::sync::Arc;
 use stentor_engine::limits::PANICS_MAX;
 use stentor_engine::{
-    ClusterMemberId, Collection, CommitError, Effects, Entity, EntityEvent, EntityFailure, EntityKey,
-    EntitySupervisor, Epoch, FromSession, MailboxGate, Now, OutgoingEffect, QueryResult, RetireReason,
-    SessionKey, ShellOutput, StoreQuery, SupervisorAction, SupervisorMessage, ToSession,
+    ClusterMemberId, Collection, CommitError, Effects, Entity, EntityCommand, EntityEvent, EntityFailure,
+    EntityKey, EntitySupervisor, Epoch, FromSession, MailboxGate, Now, OutgoingEffect, QueryResult,
+    RequestId, RetireReason, SessionKey, ShellOutput, StoreQuery, SupervisorAction, SupervisorMessage,
+    ToSession,
 };
 use stentor_xmpp::BareJid;
 
@@ -25,7 +26,9 @@ impl Entity for PanickingEntity {
 
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         assert!(event.session().is_none(), "it breaks, as this test wants");
-        effects.put(Collection("c"), "k", Bytes::new());
+        if !matches!(event, EntityEvent::Command(..)) {
+            effects.put(Collection("c"), "k", Bytes::new());
+        }
     }
 
     fn reconfigure(&mut self, (): &()) {}
@@ -118,6 +121,18 @@ fn entity_stops_after_uninterrupted_idle_period() {
     handle(&mut supervisor, SupervisorMessage::StopIfIdle);
     assert_matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_));
     assert!(supervisor.gate().enter().is_err(), "nothing more comes in");
+}
+
+#[test]
+fn request_for_sessions_does_not_keep_an_idle_entity() {
+    for (command, stops) in [(EntityCommand::ListSessions, true), (EntityCommand::Describe, false)] {
+        let mut supervisor = supervisor();
+        assert_matches!(supervisor.next_action(|| true), SupervisorAction::Idle { .. });
+        handle(&mut supervisor, SupervisorMessage::Event(EntityEvent::Command(RequestId(1), command), false));
+        assert_matches!(supervisor.next_action(|| true), SupervisorAction::Continue);
+        handle(&mut supervisor, SupervisorMessage::StopIfIdle);
+        assert_eq!(matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_)), stops);
+    }
 }
 
 #[test]

@@ -50,19 +50,23 @@ impl GroupMemberships {
         stored::decode(&record.value).unwrap_or_default()
     }
 
-    /// All memberships by the ids of their groups, also [excluded](Self::is_excluded_from) ones.
+    /// All memberships by the ids of their groups, also dormant and [excluded](Self::is_excluded_from) ones.
     pub fn all(&self) -> &BTreeMap<String, GroupMembership> {
         &self.groups
     }
 
     /// The memberships that give the account contacts and rooms, with the ids of their groups.
     pub fn effective(&self) -> impl Iterator<Item = (&String, &GroupMembership)> {
-        self.groups.iter().filter(|(_, membership)| !self.excludes(membership))
+        self.groups.iter().filter(|(_, membership)| self.is_effective(membership))
     }
 
     /// The membership in this group, if it is [effective](Self::effective).
     pub fn get(&self, id: &str) -> Option<&GroupMembership> {
-        self.groups.get(id).filter(|membership| !self.excludes(membership))
+        self.groups.get(id).filter(|membership| self.is_effective(membership))
+    }
+
+    fn is_effective(&self, membership: &GroupMembership) -> bool {
+        !membership.is_dormant && !self.excludes(membership)
     }
 
     /// True if the account is in this group only as one of everybody, and the group would widen its restriction.
@@ -95,6 +99,11 @@ impl GroupMemberships {
     /// True if the account has a restriction that outlasts its restricted groups.
     pub fn keeps_restriction(&self) -> bool {
         self.keeps_restriction
+    }
+
+    /// True if the account keeps a restriction, or is restricted by a dormant group. `user unrestrict` lifts both.
+    pub fn has_former_restriction(&self) -> bool {
+        self.keeps_restriction || self.groups.values().any(|group| group.is_restricted && group.is_dormant)
     }
 
     /// Gives the account a restriction that outlasts its restricted groups, or lifts it.

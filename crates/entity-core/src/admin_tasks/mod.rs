@@ -9,6 +9,7 @@ pub mod reports;
 pub mod storage_usage;
 pub mod trace;
 
+use crate::mutes::Mute;
 use crate::protocol::operators::AdminTaskResponse;
 use crate::protocol::{InternalElement, json};
 use crate::stanza::xep_0203_delay;
@@ -62,6 +63,13 @@ pub enum AdminCommand {
     /// To an account, a room, a node or another server's entity: erase a batch of what it has of a removed account. The
     /// response is [`erasure::ErasureResult`].
     Erase(erasure::ErasureCommand),
+    /// To an account or a room: set or lift a mute. The response is false if a room has too many. From format level 8.
+    Mute {
+        /// The person's bare address.
+        person: String,
+        /// `None` lifts it.
+        mute: Option<Mute>,
+    },
 }
 
 /// A message from the server to an account.

@@ -9,6 +9,7 @@ use crate::delivery::entry::contact;
 use crate::delivery::{SEEN, first_id_at};
 use crate::room_model::SUBSCRIBER_PREFIX;
 use crate::room_model::collection::{AFFILIATIONS, OCCUPANTS, ROOM};
+use crate::transfer::import_state_query;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
@@ -20,7 +21,7 @@ pub(super) const BATCH_SIZE: u32 = 100;
 /// The command to remove a batch of a sender's messages, the newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PurgeCommand {
-    /// The bare address of the sender.
+    /// The bare address of the sender. From format level 8, an account takes a domain for all its addresses.
     pub sender: String,
     /// Only messages since this time, in milliseconds since 1970 UTC.
     pub since: u64,
@@ -107,6 +108,8 @@ pub fn probe_queries(owner: &EntityKey, sender: &BareJid, hosts: &Hosts) -> Vec<
         queries.push(StoreQuery::LogBetween { contact, after, before, is_backward: true, limit: 1 });
     } else {
         queries.push(record(ROSTER, sender.as_str()));
+        // An account does not remember the senders of imported messages.
+        queries.push(import_state_query(owner));
     }
     queries
 }

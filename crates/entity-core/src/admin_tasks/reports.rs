@@ -4,7 +4,7 @@
 //! Its id is derived from its content and its time, so a duplicate report is stored once. Ids sort the newest first.
 //! The copies of its messages are in a record of their own, so that no list reads them.
 
-use super::truncate_text;
+use super::{parse_timestamp, truncate_text};
 use crate::archive::{ArchiveIdCipher, aliases};
 use crate::delivery::DedupKey;
 use crate::transfer::{ExportStage, stanza_text};
@@ -42,7 +42,7 @@ pub struct UserReport {
     pub reporter: String,
     /// The address that the user has blocked. It may have a resource.
     pub reported: String,
-    /// The person behind it, if it is a nickname in a room of the same host.
+    /// The person behind it, if a room of the same host has hidden the author.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client has named.
@@ -81,11 +81,15 @@ impl MessageCopy {
     pub fn new(row: &LogRow, message: &ArchivedMessage, ids: &ArchiveIdCipher) -> Self {
         let mut stanza = message.stanza.clone();
         if stanza.size() > COPY_BYTES_MAX {
-            let text = stanza.child_text("body");
             stanza.remove(|_| true);
-            if let Some(text) = text {
+            for name in ["subject", "body"] {
+                let Some(text) = message.stanza.child_text(name) else { continue };
                 let text = truncate_text(&text, COPY_BYTES_MAX);
-                stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
+                stanza.push(&ElementBuilder::new(name, ns::CLIENT).text(&text).build());
+            }
+            // A room finds the author by it.
+            if let Some(occupant_id) = message.stanza.child("occupant-id", ns::OCCUPANT_ID) {
+                stanza.push(&occupant_id);
             }
         }
         Self {
@@ -149,6 +153,11 @@ impl UserReport {
     pub fn id(&self) -> String {
         let dedup_key = DedupKey::from_parts([&*self.reporter, &*self.reported]).to_string();
         format!("{:012x}{dedup_key:.8}", TIME_MAX.saturating_sub(self.at))
+    }
+
+    /// True if it names a message in the reporter's own archive.
+    pub fn names_private_message(&self) -> bool {
+        self.messages.iter().any(|reference| parse_timestamp(reference).is_some())
     }
 
     /// True if no list shows it any more at `now`.

@@ -76,6 +76,11 @@ impl ArchiveIds {
         self.0.decode(id)
     }
 
+    /// The id that this server gives an entry, also if it was imported with another one.
+    pub fn own_id(&self, entry: LogId) -> String {
+        self.0.encode(entry)
+    }
+
     /// The id of an entry.
     pub fn id_for(&self, row: &LogRow) -> String {
         aliases::public_id(row, &self.0)

@@ -25,8 +25,8 @@ pub const REVOCATIONS_ADDRESS: &str = "+revocations@stentor.invalid";
 pub const RECORDS: Collection = Collection("registry");
 /// The number of entries that each domain has in the audit log.
 const AUDIT_COUNTS: Collection = Collection("audit");
-/// Entries that stay in the audit log, for each domain. So no tenant can push out those of another. Each takes some
-/// hundred bytes.
+/// Entries that stay in the audit log, for each `domain` of [`RegistryRequest::Append`]. So no tenant can push out those
+/// of another. Each takes some hundred bytes.
 pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
 /// Entries that are removed at once. Further ones follow with the next entry.
 const REMOVAL_BATCH_MAX: u32 = 8;
@@ -65,9 +65,12 @@ pub enum RegistryRequest {
     Write(Vec<(String, Option<String>)>),
     /// Deletes these records if the first exists. Of several such requests, only one gets [`CommandReply::Done`].
     Take(Vec<String>),
+    /// Does what [`Self::Write`] does, unless the first record exists. Of several such requests, only one gets
+    /// [`CommandReply::Done`], and the others [`CommandReply::Exists`]. Members below format level 8 do not know it.
+    Insert(Vec<(String, Option<String>)>),
     /// Appends to the audit log. [`appended_id`] parses the reply.
     Append {
-        /// The domain by which the entry can be found.
+        /// The domain, or its class of entries, by which the entry is counted and found.
         domain: Option<String>,
         /// The entry.
         value: String,
@@ -106,6 +109,7 @@ pub struct AdminRegistry {
 #[derive(Debug)]
 enum RegistryQuery {
     Take(RequestId, Vec<String>),
+    Insert(RequestId, Vec<(String, Option<String>)>),
     Count(Box<str>),
 }
 
@@ -126,12 +130,7 @@ impl AdminRegistry {
         let position = self.position?;
         let reply = match RegistryRequest::from_stanza(request)? {
             RegistryRequest::Write(records) => {
-                for (name, value) in records {
-                    match value {
-                        Some(value) => effects.put(RECORDS, name, value),
-                        None => effects.delete(RECORDS, name),
-                    }
-                }
+                write(records, effects);
                 CommandReply::Done
             }
             RegistryRequest::Take(names) if self.is_taking(names.first()) => CommandReply::NotFound,
@@ -139,6 +138,15 @@ impl AdminRegistry {
                 let query = StoreQuery::Record { collection: RECORDS, key: names.first()?.as_str().into() };
                 self.queries.query(RegistryQuery::Take(request_id, names), vec![query], effects);
                 return Some(());
+            }
+            RegistryRequest::Insert(records) => {
+                let (name, _) = records.first()?;
+                if !self.is_inserting(name) {
+                    let query = StoreQuery::Record { collection: RECORDS, key: name.as_str().into() };
+                    self.queries.query(RegistryQuery::Insert(request_id, records), vec![query], effects);
+                    return Some(());
+                }
+                CommandReply::Exists
             }
             RegistryRequest::Append { domain, value } => {
                 if position == LogId(0) {
@@ -174,6 +182,13 @@ impl AdminRegistry {
         self.queries.iter().any(
             |registry_query| matches!(registry_query, RegistryQuery::Take(_, taken) if taken.first() == name),
         )
+    }
+
+    fn is_inserting(&self, name: &str) -> bool {
+        self.queries.iter().any(|registry_query| match registry_query {
+            RegistryQuery::Insert(_, records) => records.first().is_some_and(|(first, _)| first == name),
+            _ => false,
+        })
     }
 
     /// Called for a domain's new entry. Queries its count and its oldest entries, unless that query is in flight.
@@ -220,6 +235,33 @@ impl AdminRegistry {
         };
         effects.reply(request_id, reply);
     }
+
+    fn on_insert_result(
+        request_id: RequestId,
+        records: Vec<(String, Option<String>)>,
+        query_result: &[QueryResult],
+        effects: &mut Effects,
+    ) {
+        let reply = match query_result {
+            [QueryResult::Record(None)] => {
+                write(records, effects);
+                CommandReply::Done
+            }
+            [QueryResult::Record(Some(_))] => CommandReply::Exists,
+            _ => CommandReply::Failed,
+        };
+        effects.reply(request_id, reply);
+    }
+}
+
+/// Writes records, and deletes those without a value.
+fn write(records: Vec<(String, Option<String>)>, effects: &mut Effects) {
+    for (name, value) in records {
+        match value {
+            Some(value) => effects.put(RECORDS, name, value),
+            None => effects.delete(RECORDS, name),
+        }
+    }
 }
 
 impl Entity for AdminRegistry {
@@ -251,6 +293,9 @@ impl Entity for AdminRegistry {
                 Some(RegistryQuery::Take(request_id, names)) => {
                     Self::on_take_result(request_id, names, &rows, effects)
                 }
+                Some(RegistryQuery::Insert(request_id, records)) => {
+                    Self::on_insert_result(request_id, records, &rows, effects)
+                }
                 Some(RegistryQuery::Count(domain)) => self.on_count_result(&domain, &rows, effects),
                 None => {}
             },
@@ -260,7 +305,8 @@ impl Entity for AdminRegistry {
 
     fn abandon(self, effects: &mut Effects) {
         for registry_query in self.queries.into_all() {
-            if let RegistryQuery::Take(request_id, _) = registry_query {
+            if let RegistryQuery::Take(request_id, _) | RegistryQuery::Insert(request_id, _) = registry_query
+            {
                 effects.reply(request_id, CommandReply::Failed);
             }
         }
@@ -322,6 +368,27 @@ mod tests {
             stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX }),
         );
         assert_eq!(effects.writes(), expected.writes());
+    }
+
+    #[test]
+    fn record_is_inserted_only_once() {
+        let mut registry = AdminRegistry { position: Some(LogId(0)), ..AdminRegistry::default() };
+        let request = RegistryRequest::Insert(vec![("a".to_owned(), Some("{}".to_owned()))]);
+        let stored = StoredRecord { key: "a".into(), version: 1, value: "{}".into() };
+        for (found, writes, reply) in [(None, 1, CommandReply::Done), (Some(stored), 0, CommandReply::Exists)]
+        {
+            let first = send_request(&mut registry, 1, &request);
+            let [OutgoingEffect::Query(token, _)] = first.outgoing() else { panic!("{first:?}") };
+            assert_matches!(
+                send_request(&mut registry, 2, &request).outgoing(),
+                [OutgoingEffect::Reply(RequestId(2), CommandReply::Exists)]
+            );
+            let mut effects = Effects::new();
+            let rows = EntityEvent::Rows(*token, vec![QueryResult::Record(found)]);
+            registry.handle(Now::default(), rows, &mut effects);
+            assert_eq!(effects.writes().len(), writes);
+            assert_matches!(effects.outgoing(), [OutgoingEffect::Reply(RequestId(1), got)] if *got == reply);
+        }
     }
 
     #[test]

@@ -19,6 +19,8 @@ use stentor_xmpp::{Jid, StanzaCondition, StanzaError, ns};
 const PAGE_MAX: usize = 250;
 /// Bytes of messages at which a page ends early. This is far less than a client may leave unacknowledged.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
+/// Bytes of a query's id. Each result repeats it.
+const QUERY_ID_BYTES_MAX: usize = 1_024;
 /// Message ids in one query.
 const IDS_MAX: usize = 250;
 /// The number of entries to read next if the first ones did not fill the page, or if messages are only counted.
@@ -71,8 +73,13 @@ impl ArchiveSearch {
         let known =
             |id: &str| archive.ids().decode(id).or_else(|| alias(id)).ok_or(StanzaCondition::ItemNotFound);
         let rsm_request = RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, known)?;
+        let query_id = payload.attribute("queryid");
+        if query_id.is_some_and(|id| id.len() > QUERY_ID_BYTES_MAX) {
+            let text = format!("The queryid can have at most {QUERY_ID_BYTES_MAX} bytes.");
+            return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
+        }
         let mut search = Self {
-            query_id: payload.attribute("queryid").map(Into::into),
+            query_id: query_id.map(Into::into),
             with: None,
             contact: None,
             words: FullTextFilter::default(),

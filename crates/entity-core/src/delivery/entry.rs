@@ -6,6 +6,7 @@
 //!
 //! - `way='own'`: both, a message to oneself.
 //! - `way='said' by='…'`: a message in this room, and its author.
+//! - `way='in' by='…'`: a room has passed the message on for this person. From format level 8.
 //! - `answers='…'`: the entry is the error for the message with this dedup key, or that message as a listener has
 //!   changed it.
 //! - `archive='1'`: the entry stays after it is settled, and clients may query it.
@@ -72,6 +73,9 @@ pub struct LogEntry {
     pub is_watched: bool,
     /// True for imported history, which is not unread.
     pub is_read: bool,
+    /// The author of a private message or an invitation that a room has passed on. The room may be anonymous, so the
+    /// account's owner must not learn it.
+    pub relayed_author: Option<BareJid>,
     /// The stanza, with the `from` that the server has set.
     pub stanza: Stanza,
 }
@@ -170,6 +174,7 @@ impl LogEntry {
             alias: None,
             is_watched,
             is_read: false,
+            relayed_author: None,
             stanza,
         }
     }
@@ -238,10 +243,11 @@ impl LogEntry {
         attribute("way", Some(&direction));
         attribute("archive", self.is_archived.then_some(&"1"));
         attribute("to", as_display(&targets));
-        attribute(
-            "by",
-            if let EntryDirection::Groupchat(person) = &self.direction { Some(person) } else { None },
-        );
+        let author = match &self.direction {
+            EntryDirection::Groupchat(person) => Some(person),
+            _ => self.relayed_author.as_ref(),
+        };
+        attribute("by", as_display(&author));
         attribute("stream", as_display(&stream_position.map(|(stream, _)| stream)));
         attribute("count", as_display(&stream_position.map(|(_, count)| count)));
         attribute("answers", as_display(&self.original_key));
@@ -293,13 +299,12 @@ impl LogEntry {
             Some(b"device") => Ok(TargetResources::Device),
             _ => Err(EntryParseError),
         };
+        let mut author = text(entry_header.by).and_then(|by| BareJid::parse(by).ok());
         let direction = match entry_header.way {
             Some(b"out") => EntryDirection::Out(stream_position),
             Some(b"in") => EntryDirection::In(targets?),
             Some(b"own") => EntryDirection::ToSelf(targets?, stream_position),
-            Some(b"said") => EntryDirection::Groupchat(
-                text(entry_header.by).and_then(|by| BareJid::parse(by).ok()).ok_or(EntryParseError)?,
-            ),
+            Some(b"said") => EntryDirection::Groupchat(author.take().ok_or(EntryParseError)?),
             _ => return Err(EntryParseError),
         };
         let original_key = text(entry_header.answers).and_then(DedupKey::parse);
@@ -318,6 +323,7 @@ impl LogEntry {
             alias,
             is_watched,
             is_read,
+            relayed_author: author,
             stanza,
         })
     }

@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, StanzaCondition};
 /// One record for each sender, with its last decided forward.
 pub const SEEN: Collection = Collection("seen");
 /// Senders whose last forward is remembered.
-const SENDERS_MAX: usize = 10_000;
+pub const SENDERS_MAX: usize = 10_000;
 /// The number of refusals that are remembered for one sender. An account's limit of messages in flight is lower, so it
 /// never retries older ones.
 const REJECTED_MAX: usize = 2_048;

@@ -10,15 +10,19 @@
 //! Other senders do not wait for a slow one. If a script parks a stanza, the recipient declines the next sender's in
 //! that chain, which then continues in the next *substream*. To the recipient, each substream is a stream of its own.
 //!
+//! A stanza for an [audience](super::audience) that is behind is *throttled*: it waits here, with its sender's later ones.
+//! The stream is shared, so it is still read, and that sender gets errors once its part of the queue is full.
+//!
 //! The server and the simulator both use this module. It reads no clock: `now` is in monotonic milliseconds.
 
+use super::audience;
 use crate::footprint::Footprint;
 use crate::stanza::rfc_6121_subscriptions::changes_subscription;
 use crate::stanza::xep_0334_hints;
 use crate::{Hosts, InboundRoute, timeouts};
 use std::collections::VecDeque;
 use stentor_engine::{CommandReply, EntityKey, InboundDelivery};
-use stentor_xmpp::{Jid, Stanza, StanzaKind, ns};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The stream is not read while it has this many unconfirmed stanzas that are not slow.
 const WINDOW: usize = 64;
@@ -27,6 +31,9 @@ const SLOW_AFTER: u64 = 100;
 /// The most unconfirmed stanzas, and their bytes. Beyond that, the stream is not read, whoever has sent them.
 const PENDING_MAX: usize = 1_024;
 const PENDING_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The part of [`PENDING_MAX`] and [`PENDING_BYTES_MAX`] that one throttled sender may take, and that all of them leave to
+/// the others.
+const SENDER_SHARE_DIVISOR: usize = 4;
 /// The substreams of a stream. A recipient remembers twice as many streams.
 const SUBSTREAMS: u64 = 4;
 /// The reply of a recipient to a stanza that would have to wait for another sender's.
@@ -60,6 +67,8 @@ pub struct InboundQueue {
     bytes: usize,
     /// The time of the last [`InboundQueue::dispatch`].
     now: u64,
+    /// True if that call has left a stanza throttled.
+    has_throttled: bool,
 }
 
 /// A stanza that the caller has to send, and the way to send it.
@@ -79,13 +88,22 @@ struct PendingInbound {
     stanza: Stanza,
     footprint: Option<Footprint>,
     method: DispatchMethod,
-    /// When it becomes slow. `None` before the first dispatch.
+    /// When it becomes slow. `None` before the first dispatch. A throttled sender's stanzas are slow from the start, so
+    /// that they take no place in the window, and the stream is read on for the other senders.
     slow_at: Option<u64>,
-    /// The position of the stanza behind which it was parked.
-    parked_behind: Option<u64>,
+    /// Why it was not sent at the last dispatch.
+    wait: Option<InboundWait>,
     substream: u64,
     /// `None` until it is sent in its substream.
     sent: Option<SentInbound>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InboundWait {
+    /// It is parked behind the stanza at this position.
+    Behind(u64),
+    /// Its audience is behind.
+    Throttled,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -165,7 +183,15 @@ impl InboundQueue {
     /// A stream without stanzas. `stream` must be random, since recipients remember it.
     pub fn new(stream: u64) -> Self {
         let stream = stream.wrapping_mul(SUBSTREAMS);
-        Self { stream, received: 0, last_number: 0, pending: VecDeque::new(), bytes: 0, now: 0 }
+        Self {
+            stream,
+            received: 0,
+            last_number: 0,
+            pending: VecDeque::new(),
+            bytes: 0,
+            now: 0,
+            has_throttled: false,
+        }
     }
 
     /// Queues the next stanza of the stream. The sender's domain is authenticated.
@@ -187,18 +213,56 @@ impl InboundQueue {
             true => DispatchMethod::Ping,
             false => method,
         };
-        self.bytes += stanza.size();
-        self.pending.push_back(PendingInbound {
+        let mut pending = PendingInbound {
             position: self.received,
             key,
             footprint: Footprint::of(&stanza, &sender, hosts),
             stanza,
             method,
             slow_at: None,
-            parked_behind: None,
+            wait: None,
             substream: 0,
             sent: None,
-        });
+        };
+        if self.follows_throttled(&pending) {
+            pending.slow_at = Some(0);
+            if self.has_used_share(&pending) {
+                let error = StanzaError::new(StanzaCondition::ResourceConstraint)
+                    .with_text("You send faster than the recipients can be served. Try again later.");
+                let Some(stanza) = pending.stanza.error_reply(error) else { return };
+                let key = stanza.to().and_then(|to| hosts.entity_of(to)).unwrap_or(sender);
+                pending =
+                    PendingInbound { key, stanza, footprint: None, method: DispatchMethod::Relay, ..pending };
+            }
+        }
+        self.bytes += pending.stanza.size();
+        self.pending.push_back(pending);
+    }
+
+    /// True if a new stanza has to wait for a throttled one of its sender.
+    fn follows_throttled(&self, new: &PendingInbound) -> bool {
+        self.has_throttled
+            && self.pending.iter().any(|earlier| {
+                earlier.wait == Some(InboundWait::Throttled)
+                    && new.has_sender_of(earlier)
+                    && new.waits_for(earlier)
+            })
+    }
+
+    /// True if a throttled sender has no capacity for this stanza. A leave is kept while the stream has any.
+    fn has_used_share(&self, new: &PendingInbound) -> bool {
+        if new.stanza.kind() == StanzaKind::Presence
+            && new.stanza.presence_type() == PresenceType::Unavailable
+        {
+            return false;
+        }
+        let own = self.pending.iter().filter(|earlier| new.has_sender_of(earlier));
+        let (count, bytes) = own.fold((0, 0), |(count, bytes), own| (count + 1, bytes + own.stanza.size()));
+        let is_beyond = |own: usize, all: usize, max: usize| {
+            let share = max / SENDER_SHARE_DIVISOR;
+            own >= share || all >= max - share
+        };
+        is_beyond(count, self.pending.len(), PENDING_MAX) || is_beyond(bytes, self.bytes, PENDING_BYTES_MAX)
     }
 
     /// Counts a stanza that needs no recipient.
@@ -239,15 +303,17 @@ impl InboundQueue {
     }
 
     /// Returns all stanzas that are due, in order. Call it after each of the other calls, and at `next_deadline`.
-    pub fn dispatch(&mut self, now: u64) -> Vec<InboundDispatch> {
+    /// `admit` gets a sender and an audience, and returns false to throttle the stanza.
+    pub fn dispatch(&mut self, now: u64, admit: impl Fn(&Jid, &BareJid) -> bool) -> Vec<InboundDispatch> {
         self.now = now;
+        self.has_throttled = false;
         let mut due = Vec::new();
         let mut index = 0;
         while let Some(pending) = self.pending.get_mut(index) {
             pending.slow_at.get_or_insert(now + SLOW_AFTER);
             let is_due = match pending.sent {
                 Some(sent) => sent.due <= now,
-                None => self.begin(index),
+                None => self.begin(index, &admit),
             };
             let count = self.pending.len();
             if is_due {
@@ -259,10 +325,11 @@ impl InboundQueue {
         due.into_iter().map(|(_, dispatch)| dispatch).collect()
     }
 
-    /// The time of the next retransmission, or the time from which the stream can be read again.
+    /// The time of the next attempt to send, or the time from which the stream can be read again.
     pub fn next_deadline(&self) -> Option<u64> {
         let retries = self.pending.iter().filter_map(|pending| Some(pending.sent?.due));
-        retries.chain(self.window_opens_at()).min()
+        let poll = self.has_throttled.then_some(self.now + timeouts::THROTTLE_POLL);
+        retries.chain(self.window_opens_at()).chain(poll).min()
     }
 
     /// The number of stanzas that the peer may forget.
@@ -293,28 +360,41 @@ impl InboundQueue {
         Some(oldest.slow_at.unwrap_or(self.now + SLOW_AFTER)).filter(|at| *at > self.now)
     }
 
-    /// Gives the stanza at `index` its substream and its number. Returns false if it is parked.
-    fn begin(&mut self, index: usize) -> bool {
+    /// Gives the stanza at `index` its substream and its number. Returns false if it has to wait.
+    fn begin(&mut self, index: usize, admit: impl Fn(&Jid, &BareJid) -> bool) -> bool {
         let Some(pending) = self.pending.get(index) else { return false };
-        let known = pending.parked_behind.and_then(|position| {
-            self.pending.get(self.pending.binary_search_by_key(&position, |other| other.position).ok()?)
-        });
+        let known = match pending.wait {
+            Some(InboundWait::Behind(position)) => {
+                self.pending.binary_search_by_key(&position, |other| other.position).ok()
+            }
+            _ => None,
+        };
         let earlier = self.pending.range(..index).rev();
-        let obstacle = known.into_iter().chain(earlier.clone()).find(|earlier| pending.waits_for(earlier));
-        let parked_behind = obstacle.map(|obstacle| obstacle.position);
+        let mut candidates =
+            known.and_then(|index| self.pending.get(index)).into_iter().chain(earlier.clone());
+        let audience = audience::of_recipient(&pending.key, &pending.stanza);
+        let is_throttled = || pending.stanza.from().zip(audience).is_some_and(|(from, to)| !admit(from, to));
+        let wait = match candidates.find(|earlier| pending.waits_for(earlier)) {
+            Some(obstacle) => Some(InboundWait::Behind(obstacle.position)),
+            None => is_throttled().then_some(InboundWait::Throttled),
+        };
         let is_own = |other: &&PendingInbound| {
             other.sent.is_some() && other.key == pending.key && other.has_sender_of(pending)
         };
         let substream =
-            if obstacle.is_some() { None } else { earlier.clone().find(is_own).map(|own| own.substream) };
+            if wait.is_some() { None } else { earlier.clone().find(is_own).map(|own| own.substream) };
+        self.has_throttled |= wait == Some(InboundWait::Throttled);
         let Some(pending) = self.pending.get_mut(index) else { return false };
-        pending.parked_behind = parked_behind;
-        if parked_behind.is_none() {
+        pending.wait = wait;
+        if wait == Some(InboundWait::Throttled) {
+            pending.slow_at = Some(0);
+        }
+        if wait.is_none() {
             self.last_number += 1;
             pending.substream = substream.unwrap_or(pending.substream);
             pending.sent = Some(SentInbound { number: self.last_number, due: 0, attempts: 0, failures: 0 });
         }
-        parked_behind.is_none()
+        wait.is_none()
     }
 
     /// The next attempt for the stanza at `index`, with its number. A stanza that is relayed leaves the queue.

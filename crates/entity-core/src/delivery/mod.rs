@@ -12,6 +12,7 @@
 //! - dedup keys, which identify messages that clients send again ([`dedup`])
 //! - errors for messages from other servers ([`bounces`])
 
+pub mod audience;
 mod bounces;
 mod dedup;
 pub mod entry;
@@ -24,7 +25,7 @@ mod request_confirmations;
 mod unsettled;
 
 pub use dedup::{DedupKey, SENT, exchange_key};
-pub use forward_history::{SEEN, eviction_threshold};
+pub use forward_history::{SEEN, SENDERS_MAX, eviction_threshold};
 pub(crate) use ids::first_id_at;
 pub use ids::id_timestamp;
 pub(crate) use inbound_queue::{DECLINED, has_next_substream};

@@ -27,7 +27,7 @@ pub struct HostRules {
     /// The SASL mechanisms for which an imported account has no keys. Only a host has them, from format level 8 on.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub keyless_mechanisms: BTreeSet<String>,
-    /// The bare addresses whose stanzas are refused.
+    /// The bare addresses whose stanzas are refused. From format level 8, also domains of other servers.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
     /// The other servers that are blocked. Only [`HostRules::ALL`] has them.
@@ -114,10 +114,56 @@ impl Hosts {
             .map(|(name, _)| name.as_str())
     }
 
+    /// The servers that the settings block, and those that commands have blocked.
+    fn server_blocks(&self) -> [&BTreeSet<String>; 2] {
+        static NONE: BTreeSet<String> = BTreeSet::new();
+        [&*self.blocked_servers, self.domains.rules(HostRules::ALL).map_or(&NONE, |rules| &rules.blocked)]
+    }
+
+    /// True if the operator has blocked any server.
+    pub fn has_blocked_servers(&self) -> bool {
+        self.server_blocks().iter().any(|blocked| !blocked.is_empty())
+    }
+
+    /// True if the operator has blocked this domain or a parent of it. No block applies to a domain or a component of
+    /// this server.
+    pub fn is_server_blocked(&self, domain: &str) -> bool {
+        let is_in = |blocked: &BTreeSet<String>| {
+            let mut names = std::iter::successors(Some(domain), |name| Some(name.split_once('.')?.1));
+            !blocked.is_empty() && names.any(|name| blocked.contains(name))
+        };
+        self.server_blocks().into_iter().any(is_in)
+            && !self.serves(domain)
+            && !self.components.contains_key(domain)
+    }
+
+    /// True if both settings block the same servers.
+    pub fn blocks_same_servers(&self, other: &Self) -> bool {
+        let mut pairs = self.server_blocks().into_iter().zip(other.server_blocks());
+        pairs.all(|(own, others)| std::ptr::eq(own, others) || own == others)
+    }
+
+    /// True if a server that `before` blocks is not listed as blocked any more.
+    pub fn lifts_server_block_of(&self, before: &Self) -> bool {
+        let mut pairs = self.server_blocks().into_iter().zip(before.server_blocks());
+        pairs.any(|(own, earlier)| !std::ptr::eq(own, earlier) && !earlier.is_subset(own))
+    }
+
     /// True if the sender is banned at the host of this domain.
     pub fn is_banned(&self, sender: &str, domain: &str) -> bool {
-        let bans = |host: &str| self.domains.rules(host).is_some_and(|rules| rules.banned.contains(sender));
-        bans(HostRules::ALL) || self.domains.find(domain).is_some_and(|served| bans(&served.host.domain))
+        self.is_banned_by(HostRules::ALL, sender)
+            || self.domains.find(domain).is_some_and(|served| self.is_banned_by(&served.host.domain, sender))
+    }
+
+    /// True if the rules with this name ban a bare address, or its domain. The ban of a domain that this server has
+    /// taken over since does not count, because it would stop all its users.
+    pub fn is_banned_by(&self, rules_name: &str, sender: &str) -> bool {
+        let Some(HostRules { banned, .. }) = self.domains.rules(rules_name) else { return false };
+        if banned.is_empty() {
+            return false;
+        }
+        let domain = sender.split_once('@').map_or(sender, |(_, domain)| domain);
+        sender != domain && banned.contains(sender) || banned.contains(domain) && !self.serves(domain)
     }
 
     /// True if a stanza would reveal local activity to a banned address of another server: presence, or a

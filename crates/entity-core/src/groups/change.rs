@@ -23,7 +23,7 @@ pub struct GroupChange {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroupEdit {
-    /// Creates the group, or gives it exactly these properties and members.
+    /// Creates the group, or gives it exactly these properties and members. A dormant group becomes active.
     Put {
         /// The name that people see.
         name: String,
@@ -52,6 +52,8 @@ pub enum GroupEdit {
     Remove(Vec<String>),
     /// Asks the accounts with these localparts for their state, if they are members.
     Refresh(Vec<String>),
+    /// Makes the group [dormant](super::GroupRecord::is_dormant). From format level 8.
+    MakeDormant,
     /// Deletes the group.
     Delete,
     /// Applies an edit, and sets flags in the same write.

@@ -154,12 +154,13 @@ impl LoadedGroup {
     ) -> Option<GroupUpdate> {
         let head = &self.stored.head;
         let member = self.stored.members.get(local)?;
-        let has_room = head.has_room && member.state != GroupMemberState::Excluded;
+        let has_room = head.has_room && !head.is_dormant && member.state != GroupMemberState::Excluded;
         let membership = (!member.has_left).then(|| GroupMembership {
             created: member.created,
             name: head.name.clone(),
             room: if has_room { room.map(BareJid::to_string) } else { None },
             is_restricted: head.is_restricted,
+            is_dormant: head.is_dormant,
             is_automatic: member.is_automatic
                 || head.has_everybody && context.level.allows(FormatChange::AutomaticMemberships),
         });
@@ -193,8 +194,14 @@ impl LoadedGroup {
         };
         let mut removed = Vec::new();
         for other in others.into_iter().filter(|other| *other != local) {
+            let are_both_active =
+                |contact: &GroupMemberRecord| contact.state.is_active() && member.state.is_active();
             match self.stored.member(other) {
-                Some(contact) if contact.state.is_active() && member.state.is_active() => {
+                // A hidden item would still count as a contact, for scripts and the archive.
+                Some(contact) if are_both_active(contact) && self.stored.head.is_dormant => {
+                    removed.push(other.clone());
+                }
+                Some(contact) if are_both_active(contact) => {
                     let name = contact.name.as_ref().or(contact.profile_name.as_ref());
                     update.contacts.push((other.clone(), name.cloned()));
                     if contact.name.is_some() {
@@ -227,6 +234,7 @@ impl LoadedGroup {
             created: head.created,
             name: head.name.clone(),
             is_wanted: head.has_room,
+            is_dormant: head.is_dormant,
             is_imported: head.imported.is_some() && head.room_since == 0,
             people: batch.clone().map(user).collect(),
             announced: batch.filter(is_announced).cloned().collect(),

@@ -96,6 +96,7 @@ impl LoadedGroup {
             GroupEdit::Configure { .. }
             | GroupEdit::Remove(_)
             | GroupEdit::Refresh(_)
+            | GroupEdit::MakeDormant
             | GroupEdit::Delete
             | GroupEdit::WithFlags(..) => 0,
         };
@@ -162,6 +163,7 @@ impl GroupDraft<'_> {
                 head.name = name;
                 head.has_room = has_room;
                 head.entry = entry;
+                head.is_dormant = false;
                 self.retain_members(&localparts(&members));
                 for user in members {
                     self.add_member(user, is_imported);
@@ -198,8 +200,10 @@ impl GroupDraft<'_> {
                     self.resync_member(local);
                 }
             }
+            GroupEdit::MakeDormant => head.is_dormant = true,
             GroupEdit::Delete => {
                 head.exists = false;
+                head.is_dormant = false;
                 head.has_room = false;
                 self.retain_members(&BTreeSet::new());
             }
@@ -352,7 +356,8 @@ impl GroupDraft<'_> {
         if *head == before && touched.is_empty() {
             return false;
         }
-        let is_display_changed = (&head.name, head.has_room) != (&before.name, before.has_room);
+        let is_display_changed = (&head.name, head.has_room, head.is_dormant)
+            != (&before.name, before.has_room, before.is_dormant);
         let are_contacts_changed = is_list_changed && (head.has_contacts() || before.has_contacts());
         let is_membership_changed = is_display_changed
             || head.is_restricted != before.is_restricted
@@ -367,6 +372,7 @@ impl GroupDraft<'_> {
             head.dormant_changed = version;
         }
         let are_all_items_changed = head.name != before.name
+            || head.is_dormant != before.is_dormant
             || head.has_contacts() != before.has_contacts()
             || head.keeps_dormant_contacts() != before.keeps_dormant_contacts();
         if is_display_changed && (head.has_room || before.has_room) {

@@ -54,6 +54,10 @@ pub struct GroupRecord {
     /// False once it is deleted. The record stays until all members know, or for an `entry` that had a room or
     /// was restricted.
     pub exists: bool,
+    /// True while its directory lacks it. It keeps its members and restricts them, but gives them no contacts, no room
+    /// and nobody to reach. From format level 8.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_dormant: bool,
     /// The number of members, in any state.
     pub size: usize,
     /// The number of members that are [`GroupMemberState::Disabled`].

@@ -26,7 +26,7 @@ use crate::scripts::Script;
 use crate::webhooks::Webhook;
 use crate::{DomainRole, DomainTable, EntityKinds, HostProfile, ServedDomain, VirtualHost};
 use caps_cache::CapsCache;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use stentor_engine::{FormatLevel, InjectedBugs};
@@ -201,6 +201,8 @@ pub struct Hosts {
     pub seed: [u8; 32],
     /// Settings for communication with other servers. `None` if there is none.
     pub federation: Option<FederationConfig>,
+    /// The other servers that the settings block. Commands block further ones ([`Self::is_server_blocked`]).
+    pub blocked_servers: Arc<BTreeSet<String>>,
     /// True if users get messages from non-contacts of other tenants while there is no federation. With federation,
     /// [`FederationConfig::accepts_non_contacts`] decides for tenants and other servers alike.
     pub accepts_other_tenants: bool,
@@ -237,7 +239,7 @@ impl Hosts {
             scripts: Arc::default(),
             is_clustered: false,
             can_undo_deletion: false,
-            broadcast_batch_max: 256,
+            broadcast_batch_max: 32,
             relay_subscriptions_max: 1_000,
             level: FormatLevel::NEWEST,
             caps_cache: Arc::default(),
@@ -246,6 +248,7 @@ impl Hosts {
             expiry_limit: Arc::new(AtomicU64::new(u64::MAX)),
             seed: [0; 32],
             federation: None,
+            blocked_servers: Arc::default(),
             accepts_other_tenants: true,
             injected_bugs: InjectedBugs::default(),
         }

@@ -3,8 +3,9 @@
 
 use super::item::ItemRecord;
 use super::options::{
-    ITEMS_MAX, MAX, NodeHost, NodeOptionError, NodeOptionValues, OPTIONS, OptionSpec, OptionText,
-    PAYLOAD_MAX, WAKE, is_missing_choice, is_noop_option, normalise, row, short_name, treats_zero_as_default,
+    ITEMS_MAX, MAX, NodeHost, NodeOptionError, NodeOptionValues, OPTIONS, OWN_OPTIONS, OptionSpec,
+    OptionText, PAYLOAD_MAX, REPORT, WAKE, is_missing_choice, is_noop_option, normalise, row, short_name,
+    treats_zero_as_default,
 };
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -179,6 +180,11 @@ impl NodeConfig {
         self.is_enabled("subscribe")
     }
 
+    /// True if each subscription ends when its subscriber goes offline.
+    pub fn has_temporary_subscriptions(&self) -> bool {
+        self.is_enabled("tempsub")
+    }
+
     /// True if the node keeps more than the last item.
     pub fn persists_items(&self) -> bool {
         self.is_enabled("persist_items")
@@ -225,9 +231,20 @@ impl NodeConfig {
         self.is_enabled(WAKE)
     }
 
+    /// True if a webhook gets the outcome of each notification of a new item.
+    pub fn reports_outcomes(&self) -> bool {
+        self.is_enabled(REPORT) && self.is_durable()
+    }
+
+    /// True if the last item may be sent again. An item with outcomes is a command, which a device would carry out a
+    /// second time, or after the backend was told that it never arrived.
+    fn may_repeat_last(&self) -> bool {
+        self.notifies() && !self.reports_outcomes()
+    }
+
     /// True if the last item is sent to somebody who subscribes.
     pub fn sends_last_on_subscription(&self) -> bool {
-        self.notifies() && self.value("send_last_published_item") != "never"
+        self.may_repeat_last() && self.value("send_last_published_item") != "never"
     }
 
     /// Its title for people.
@@ -267,7 +284,7 @@ impl NodeConfig {
 
     /// True if the last item is sent to people who come online.
     pub fn sends_last_on_presence(&self) -> bool {
-        self.notifies() && self.value("send_last_published_item") == "on_sub_and_presence"
+        self.may_repeat_last() && self.value("send_last_published_item") == "on_sub_and_presence"
     }
 
     pub(super) fn set(
@@ -334,9 +351,11 @@ impl NodeConfig {
         all.filter(|(_, values)| !values.is_empty()).collect()
     }
 
-    /// The options in a form or an export. Other programs do not know ours, so it is there only if it is in use.
+    /// The options in a form or an export. Other programs know neither ours nor `tempsub`, so these are there only
+    /// if they are in use.
     pub(super) fn listed_options(&self) -> impl Iterator<Item = &'static OptionSpec> {
-        OPTIONS.iter().filter(|row| row.0 != WAKE || self.wakes_subscribers())
+        let is_rare = |name: &str| OWN_OPTIONS.contains(&name) || name == "tempsub";
+        OPTIONS.iter().filter(move |row| !is_rare(row.0) || self.is_enabled(row.0))
     }
 
     /// This configuration with the values of a form. Every field must be an option (7.1.5).

@@ -10,8 +10,11 @@ pub mod changes;
 pub(crate) mod config;
 pub mod event;
 mod form;
+pub mod gap;
 pub mod item;
+pub mod notification;
 pub mod options;
+pub mod overflow;
 pub mod page;
 pub mod records;
 mod rejection;
@@ -35,7 +38,7 @@ use stentor_xmpp::ns;
 pub const NAME_MAX: usize = 512;
 /// Bytes of all items of one node.
 pub const BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// Affiliations of a node, and subscriptions of a node in an account. They are part of the node's record.
+/// Affiliations in a node's record, and subscriptions of a node in an account, which are there too.
 const ENTITIES_MAX: usize = 5_000;
 
 /// The child of `<pubsub/>` that says what is requested. Clients write it before or after the elements that go with it,
@@ -47,6 +50,10 @@ pub fn action_element(payload: &Element) -> Option<Xml<'_>> {
     };
     own().find(|child| !is_companion(child)).or_else(|| own().next())
 }
+
+/// The subscription option that makes a subscription temporary, and its value for that (XEP-0060, "Temporary
+/// Subscriptions").
+pub const EXPIRE_WITH_PRESENCE: (&str, &str) = ("pubsub#expire", "presence");
 
 /// The options that the payload of a publication has (7.1.5). Their form may omit its type, as Movim's does.
 pub fn publish_options(payload: &Element) -> Result<Option<SubmittedForm>, PubSubError> {
@@ -80,6 +87,9 @@ pub struct NodeRecord {
     /// Affiliations that an owner has given, by bare JID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     affiliations: BTreeMap<Box<str>, NodeAffiliation>,
+    /// The affiliations in records of their own. See [`overflow`].
+    #[serde(skip)]
+    overflow: BTreeMap<Box<str>, NodeAffiliation>,
     /// The addresses of subscribers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     subscribers: Vec<Box<str>>,
@@ -140,7 +150,7 @@ impl NodeRecord {
 
     /// Checks that `who`, a bare JID, may read the node and get its notifications (4.5).
     pub fn check_access(&self, who: &str, relation: &OwnerRelation<'_>) -> Result<(), PubSubError> {
-        let affiliation = self.affiliations.get(who);
+        let affiliation = self.affiliation(who);
         match (relation, affiliation) {
             (OwnerRelation::Owner, _) => return Ok(()),
             (_, Some(NodeAffiliation::Owner | NodeAffiliation::Publisher | NodeAffiliation::Member)) => {
@@ -185,7 +195,7 @@ impl NodeRecord {
 
     /// The affiliation that an owner has given to somebody.
     pub fn affiliation(&self, who: &str) -> Option<NodeAffiliation> {
-        self.affiliations.get(who).copied()
+        self.affiliations.get(who).or_else(|| self.overflow.get(who)).copied()
     }
 
     /// Restores the counters from the items themselves: their number, their bytes, and the greatest position.
@@ -277,10 +287,17 @@ impl NodeRecord {
 
     /// People with an affiliation, and which one they have.
     pub fn affiliations(&self) -> impl Iterator<Item = (&str, NodeAffiliation)> {
-        self.affiliations.iter().map(|(who, affiliation)| (&**who, *affiliation))
+        self.affiliations.iter().chain(&self.overflow).map(|(who, affiliation)| (&**who, *affiliation))
     }
 
-    /// Gives somebody an affiliation, by bare JID, or takes it away (8.9.2).
+    /// The bare JIDs of the owners of a service's node.
+    pub fn owners(&self) -> impl Iterator<Item = &str> {
+        let owners =
+            self.affiliations.iter().filter(|(_, affiliation)| **affiliation == NodeAffiliation::Owner);
+        owners.map(|(owner, _)| &**owner)
+    }
+
+    /// Gives somebody an affiliation at an account's node, by bare JID, or takes it away (8.9.2).
     pub fn set_affiliation(
         &mut self,
         who: &str,

@@ -24,9 +24,11 @@ const TEXTS_MAX: usize = 256;
 /// The value that means the greatest possible number.
 pub(super) const MAX: &str = "max";
 
-/// The only option that XEP-0060 does not register, and its name in a form (XEP-0068 3.4).
 pub(super) const WAKE: &str = "wake_subscribers";
-const WAKE_FIELD: &str = "{urn:stentor:nodes:1}wake_subscribers";
+pub(super) const REPORT: &str = "report_outcomes";
+/// The options that XEP-0060 does not register, and the prefix of their names in a form (XEP-0068 3.4).
+pub(super) const OWN_OPTIONS: [&str; 2] = [WAKE, REPORT];
+const OWN_PREFIX: &str = "{urn:stentor:nodes:1}";
 
 /// The values of options, by their short names.
 pub type NodeOptionValues = BTreeMap<String, Vec<String>>;
@@ -190,6 +192,13 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "0",
         "Remove the items when their publisher goes offline",
     ),
+    OptionSpec(
+        "tempsub",
+        OptionType::Off,
+        OptionType::Boolean,
+        "0",
+        "End each subscription when its subscriber goes offline",
+    ),
     common_option("item_expire", OptionType::Count(EXPIRY_MAX), MAX, "Seconds until an item is removed"),
     OptionSpec(
         WAKE,
@@ -198,13 +207,19 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "0",
         "Wake sleeping apps for each stored notification",
     ),
+    OptionSpec(
+        REPORT,
+        OptionType::Off,
+        OptionType::Boolean,
+        "0",
+        "Report the outcome of each stored notification",
+    ),
 ];
 
 /// Registered options for things that no node here does, with the values that ask for none of it. Publishing options may
 /// have these values.
 const UNSUPPORTED: &[(&str, &[&str])] = &[
     ("presence_based_delivery", &["0", "false"]),
-    ("tempsub", &["0", "false"]),
     ("node_type", &["leaf"]),
     ("collection", &[]),
     ("body_xslt", &[]),
@@ -230,12 +245,15 @@ pub(super) fn row(name: &str) -> Option<&'static OptionSpec> {
 
 /// The name of an option's field in a form.
 pub fn field_name(name: &str) -> String {
-    if name == WAKE { WAKE_FIELD.to_owned() } else { format!("pubsub#{name}") }
+    if OWN_OPTIONS.contains(&name) { format!("{OWN_PREFIX}{name}") } else { format!("pubsub#{name}") }
 }
 
 /// The short name of the option with this field.
 pub(super) fn short_name(field: &str) -> &str {
-    if field == WAKE_FIELD { WAKE } else { field.trim_prefix("pubsub#") }
+    match field.strip_prefix(OWN_PREFIX) {
+        Some(name) if OWN_OPTIONS.contains(&name) => name,
+        _ => field.trim_prefix("pubsub#"),
+    }
 }
 
 /// Collects an operator's assignments. A repeated option adds a value to a list, and replaces any other value.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, QueryResult, StoreQuery};
 
 /// A node's single records: the creation of the node, the node itself, the time at which it is woken, and its import.
+/// Also its [further affiliations](super::overflow).
 pub const NODE: Collection = Collection("node");
 
 /// The name of the [`NodeCreationRecord`].
@@ -24,12 +25,15 @@ pub struct NodeCreationRecord {
     /// True if an operator or a backend has created it. Releases up to 0.4.0 did not record that.
     #[serde(default, rename = "operator", skip_serializing_if = "std::ops::Not::not")]
     pub is_by_operator: bool,
+    /// True if the node has stopped making its notifications durable, so that earlier ones may still wait.
+    #[serde(default, rename = "durable", skip_serializing_if = "std::ops::Not::not")]
+    pub was_durable: bool,
 }
 
 impl NodeCreationRecord {
     /// The record of a node that `by` creates at the time `at`.
     pub fn new(at: u64, by: &str, is_by_operator: bool) -> Self {
-        Self { v: 1, at, by: by.into(), has_parts: true, is_by_operator }
+        Self { v: 1, at, by: by.into(), has_parts: true, is_by_operator, was_durable: false }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Why a node refuses a request (XEP-0060 11.2), and the stanza error for each reason.
 
 use super::options::{self, NodeHost, NodeOptionError};
+use crate::stanza::limit::LimitKind;
 use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType};
 
 const ERRORS_NS: &str = "http://jabber.org/protocol/pubsub#errors";
@@ -150,9 +151,11 @@ impl From<PubSubError> for StanzaError {
             }
         };
         let error = Self { text: refusal.text(), ..Self::new(condition).with_type(kind) };
-        match name {
-            "" => error,
-            name => error.with_application(format!("<{name} xmlns='{ERRORS_NS}'/>")),
+        match (refusal, name) {
+            (R::QuotaExceeded(..), _) => LimitKind::Quota.add_to(error),
+            (R::RateLimited(.., seconds), _) => LimitKind::Rate { seconds }.add_to(error),
+            (_, "") => error,
+            (_, name) => error.with_application(format!("<{name} xmlns='{ERRORS_NS}'/>")),
         }
     }
 }

@@ -74,13 +74,7 @@ impl NodeRecord {
             .map(|row| field(row.0))
             .filter(|(_, values)| !values.is_empty())
             .collect();
-        let affiliations = self.affiliations().map(|(jid, affiliation)| TransferRecord::Affiliation {
-            node: name.to_owned(),
-            jid: jid.to_owned(),
-            affiliation: affiliation.name().to_owned(),
-            nick: None,
-            reason: None,
-        });
+        let affiliations = self.affiliations().map(|(jid, affiliation)| affiliation.export(name, jid));
         let subscriptions = self.subscribers().map(|jid| TransferRecord::Subscription {
             node: name.to_owned(),
             jid: jid.to_owned(),
@@ -90,6 +84,19 @@ impl NodeRecord {
         let all =
             [TransferRecord::Settings { node: name.to_owned(), fields }].into_iter().chain(affiliations);
         all.chain(subscriptions).map(|record| (0, record)).collect()
+    }
+}
+
+impl NodeAffiliation {
+    /// The transfer record of a person with this affiliation.
+    pub(super) fn export(self, node: &str, jid: &str) -> TransferRecord {
+        TransferRecord::Affiliation {
+            node: node.to_owned(),
+            jid: jid.to_owned(),
+            affiliation: self.name().to_owned(),
+            nick: None,
+            reason: None,
+        }
     }
 }
 

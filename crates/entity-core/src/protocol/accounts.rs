@@ -100,6 +100,10 @@ elements! { "urn:stentor:logins:1";
         /// True if the person has just presented a signed token.
         is_confirmed: bool = FlagAttribute("confirm", "true"),
         is_by_operator: bool = FlagAttribute("operator", "true"),
+        /// True if the account is restricted from the start, until a restricted group takes that over. From format level 8.
+        is_restricted: bool = FlagAttribute("restricted", "true"),
+        /// True if an operator gives out a reserved name, so that the person is not the one who had it before.
+        is_successor: bool = FlagAttribute("successor", "true"),
         /// When the person's password last changed.
         password_changed: Option<String> = "changed",
     }
@@ -192,7 +196,22 @@ elements! { "urn:stentor:directed:1";
 as_json! { "urn:stentor:memberships:1";
     ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
     RecheckRooms = "recheck" -> (), RecordErasure = "erased" -> (), RecordAuthorship = "written" -> (),
+    RecordFormerUser = "former" -> (), RemoveFormerUser = "remove-former" -> (),
 }
+
+/// Tells a name that imported data mentions it. It needs no account. From format level 8.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecordFormerUser {
+    /// The places that mention it. An account that exists only records its authorship.
+    pub rights: crate::account_model::DormantRights,
+    /// True if the name's account belongs to somebody else than the person whom the data means.
+    pub is_taken: bool,
+}
+
+/// Removes a former user of an old server as if the name had an account. It stores nothing new, and a member of 0.5.0
+/// responds that there is no account.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RemoveFormerUser {}
 
 /// Tells a host that a removed account is erased everywhere. From format level 7.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]

@@ -1,6 +1,7 @@
 //! Writes and reads internal elements. A type declares the location of each field, and gets a writer and a reader.
 
 use crate::account_model::DisableCause;
+use crate::node_model::notification::NotificationOutcome;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{Effects, EntityEvent, EntityKey, LogId};
@@ -132,6 +133,7 @@ values! {
     bool: |is: &Self| u8::from(*is).to_string(), |text| Some(text == "1");
     LogId: |id: &Self| id.0.to_string(), |text: &str| text.parse().ok().map(Self);
     DisableCause: |cause: &Self| cause.name().to_owned(), Self::from_name;
+    NotificationOutcome: |outcome: &Self| outcome.name().to_owned(), Self::from_name;
     Jid: Self::to_string, |text| Self::parse(text).ok();
     BareJid: Self::to_string, |text| Self::parse(text).ok();
     FullJid: Self::to_string, |text| Self::parse(text).ok();

@@ -51,6 +51,9 @@ pub struct GroupMembership {
     /// See [`crate::groups::GroupRecord::is_restricted`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restricted: bool,
+    /// See [`crate::groups::GroupRecord::is_dormant`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dormant: bool,
     /// True if the account is a member only because the group has, or has had, everybody. From format level 8.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
@@ -89,6 +92,9 @@ pub struct GroupRoomUpdate {
     pub name: String,
     /// False if the group has no room any more. Then none is created.
     pub is_wanted: bool,
+    /// True if the group is dormant, so that its members have no affiliation for now. From format level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dormant: bool,
     /// True if the group may take an imported room.
     pub is_imported: bool,
     /// Localparts, each with true for a member.

@@ -10,6 +10,7 @@ mod element;
 
 pub mod accounts;
 pub mod archive;
+pub mod contacts;
 pub mod conversations;
 pub mod declarations;
 pub mod groups;

@@ -92,12 +92,18 @@ pub struct NodeDescription {
 }
 
 /// Asks for a page of the items that have not expired, the newest first. Their payloads are in the store.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct ListNodeItems {
     /// [`NodeItemIds::next`] of the previous page.
     pub before: Option<u64>,
     /// The maximum number of items. A page of large items has fewer.
     pub limit: usize,
+    /// Only items from this time on, in milliseconds since 1970 UTC. From format level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<u64>,
+    /// Only items before this time, in milliseconds since 1970 UTC. From format level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<u64>,
 }
 
 /// The response to [`ListNodeItems`].

@@ -1,6 +1,7 @@
 //! Elements between nodes, their service and accounts. Times are in milliseconds since 1970 UTC.
 
 use super::{ChildElements, FlagAttribute, InternalElement, TextChildren, TextContent};
+use crate::node_model::notification::{NotificationOutcome, NotificationSubject};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 pub(super) const NS: &str = "urn:stentor:nodes:1";
@@ -26,11 +27,17 @@ elements! { NS;
     /// In a request on its way to a shard: the relations that the service itself has stored, as JSON.
     LegacyRelations = "earlier" { relations: String = TextContent }
     /// From an account: it was removed. From the service to a node: this account was.
-    NodeUserRemoval = "removed" { jid: Option<BareJid> }
+    /// With `keeps_node`, from format level 8, a node stays even if it loses its last owner.
+    NodeUserRemoval = "removed" { jid: Option<BareJid>, keeps_node: bool = FlagAttribute("keep", "true") }
     /// To an account: the sender has given it a right, at this time. Notices from before format level 4 lack it.
     GrantNotice = "granted" { at: Option<u64> }
     /// From a node to an account: whether it wants to know when clients come online.
     PresenceInterest = "follows" { is: bool }
+    /// From a node to an account, from format level 8: the subscription of this address ends with its session, and with
+    /// `ends_with_presence` also when its client becomes unavailable.
+    TemporarySubscriptionNotice = "temporary" { jid: Jid, ends_with_presence: bool = FlagAttribute("presence", "1") }
+    /// In an account's request to unsubscribe: it applies only if the subscription is still temporary.
+    OnlyIfTemporary = "if-temporary" {}
     /// In a publication: the round in which the account has sent it. Equal requests from the round `since` on can be
     /// without a response.
     #[derive(Copy)]
@@ -65,16 +72,37 @@ elements! { NS;
         expires_at: Option<u64> = "until",
         /// True if the notification counts like a message for push and for the webhooks about absence.
         wakes: bool = FlagAttribute("wake", "1"),
+        /// True if a webhook gets the outcome. From format level 8.
+        reports_outcome: bool = FlagAttribute("report", "1"),
+        /// Set if the notification [has ended](crate::node_model::notification::ended) on its way.
+        end: Option<NotificationOutcome>,
+    }
+    /// From a node to a subscribed address, from format level 8: the notifications of these items must not be delivered.
+    /// Without items, that holds for all publications.
+    NotificationWithdrawal = "withdrawal" {
+        node: Box<str>,
+        /// If set, notifications that were sent after this time stay.
+        until: Option<u64>,
+        items: Vec<Box<str>> = TextChildren("item", NS),
     }
     /// From an account to itself: work on its nodes is due.
     PepMaintenance = "upkeep" {}
 }
 
 impl NotificationMetadata {
-    /// True for a notification whose item has expired by the wall clock. The [expiry time](crate::Hosts::expiry_time)
-    /// lags after a downtime, just when a fleet fetches its commands. It still protects the item itself.
-    pub fn has_expired(stanza: &Stanza, unix: u64) -> bool {
-        Self::from_stanza(stanza).and_then(|metadata| metadata.expires_at).is_some_and(|at| at <= unix)
+    /// The outcome of a notification that must not be delivered any more.
+    ///
+    /// It expires by the wall clock. The [expiry time](crate::Hosts::expiry_time) lags after a downtime, just when a fleet
+    /// fetches its commands. It still protects the item itself.
+    pub fn end_of(stanza: &Stanza, unix: u64) -> Option<NotificationOutcome> {
+        let metadata = Self::from_stanza(stanza)?;
+        let has_expired = metadata.expires_at.is_some_and(|at| at <= unix);
+        metadata.end.or(has_expired.then_some(NotificationOutcome::Expired))
+    }
+
+    /// True for a notification whose outcome a webhook gets.
+    pub fn is_reported(stanza: &Stanza) -> bool {
+        Self::from_stanza(stanza).is_some_and(|metadata| metadata.reports_outcome)
     }
 
     /// True for a notification of an item that this bare address has published.
@@ -85,6 +113,16 @@ impl NotificationMetadata {
     /// True for a notification that wakes its subscriber.
     pub fn is_waking(stanza: &Stanza) -> bool {
         Self::from_stanza(stanza).is_some_and(|metadata| metadata.wakes)
+    }
+}
+
+impl NotificationWithdrawal {
+    /// True if it applies to a notification with this subject. The caller compares the service and the subscriber.
+    pub fn covers(&self, subject: &NotificationSubject) -> bool {
+        let is_named =
+            self.items.is_empty() || subject.item.as_ref().is_some_and(|id| self.items.contains(id));
+        let is_later = self.until.is_some_and(|until| subject.sent_at() > Some(until));
+        subject.is_publication && subject.node == self.node && is_named && !is_later
     }
 }
 

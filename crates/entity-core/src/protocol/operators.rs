@@ -1,6 +1,6 @@
 //! Requests of operators that several kinds of entity handle, and the other values that are sent as JSON.
 
-use super::accounts::CreateExternalAccount;
+use super::accounts::{CreateExternalAccount, RecordFormerUser, RemoveFormerUser};
 use super::declarations::RoomDeclaration;
 use super::rooms::CreateRoom;
 use super::{
@@ -61,7 +61,8 @@ elements! { DOMAINS;
 
 one_of! {
     /// A request to which an account, a room or a node responds with a plain reply, even if it does not exist.
-    pub DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, RoomDeclaration, OnBehalfRequest
+    pub DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, RoomDeclaration, OnBehalfRequest,
+        RecordFormerUser, RemoveFormerUser
 }
 
 impl<C: LedgerContent> InternalElement for LedgerChangeRequest<C> {

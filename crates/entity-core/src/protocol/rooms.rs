@@ -1,7 +1,7 @@
 //! Elements between rooms, their service, accounts and operators. [`super::occupant_session`] has those about positions
 //! in a log.
 
-use super::{ChildElements, SortedJsonContent, TextChildren};
+use super::{ChildElements, FlagAttribute, SortedJsonContent, TextChildren};
 use crate::Hosts;
 use crate::protocol::InternalElement;
 use stentor_engine::{EntityKey, LogId};
@@ -18,8 +18,10 @@ elements! { NS;
     RoomMembershipNotice = "belongs" { is: bool, is_member_silently: Option<bool> = "silent-member" }
     /// From a room to an account: the room will never retransmit its reliable messages up to this one.
     ForwardsSettled = "settled" { id: LogId }
-    /// From an account to a room that stores something about it: it was removed.
-    RoomUserRemoval = "removed" {}
+    /// From an account to a room that stores something about it: it was removed. With `is_imported_only`, somebody new
+    /// has got the name of a former user of an old server, so only an imported affiliation ends. That is from format
+    /// level 8.
+    RoomUserRemoval = "removed" { is_imported_only: bool = FlagAttribute("imported", "true") }
     /// In an account's retraction: when an earlier account with its name was removed, in milliseconds since 1970 UTC.
     /// Older messages are not its own.
     PredecessorRemoval = "predecessor" { at: u64 }
@@ -42,6 +44,13 @@ elements! { NS;
     ClearedBatch = "cleared" { messages: u64, before: LogId, next: Option<LogId> }
     /// From a room to its service: how it is listed. `None` if it has ended.
     RoomListingUpdate = "listing" { listing: Option<crate::room_model::RoomListing> = SortedJsonContent }
+}
+
+// `OccupantSignal` reads the first element of `NS` in a presence, so this one needs a namespace of its own.
+elements! { "urn:stentor:mutes:1";
+    /// In a muted account's request to enter, to subscribe or to change its presence: when the mute ends, and whether
+    /// the nickname is one from before it. From format level 8.
+    MutedSender = "muted" { until: u64, is_known_nickname: bool = FlagAttribute("known", "true") }
 }
 
 /// Names the author of a message, if the recipient has an account here.

@@ -1,13 +1,13 @@
 //! Between a room and the account of a subscriber ([decision 0042](../../../../docs/decisions/0042-subscribers.md)).
 
-use super::TextContent;
+use super::{TextChildren, TextContent};
 use crate::account_model::collection::{STATE, SUBSCRIPTIONS};
 use crate::archive::ArchiveIdCipher;
-use crate::room_model::RoomConfig;
+use crate::room_model::{RoomConfig, RoomMessage};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, QueryResult, StoreQuery};
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The namespace of these elements.
 pub const NS: &str = "urn:stentor:subscriptions:1";
@@ -39,6 +39,45 @@ pub struct RoomSubscription {
     /// When the account got the subscription, in milliseconds since 1970 UTC. From format level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+    /// After the end of the room: its last messages, while a client may still acknowledge them. From format level 8.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_messages: Vec<LastRoomMessage>,
+}
+
+/// Behind the [`RoomSubscriptionEnd`] of a room that has ended: its recent messages, which its log no longer has. From
+/// format level 8.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct LastRoomMessages {
+    /// The messages, the oldest first.
+    pub messages: Vec<LastRoomMessage>,
+    /// The newest of the recent messages that did not fit. Zero if all did.
+    pub omitted: u64,
+}
+
+/// The copy of a message of a room that has ended.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LastRoomMessage {
+    /// Its entry in the log.
+    pub id: u64,
+    /// When it was sent, in milliseconds since 1970 UTC.
+    pub at: u64,
+    /// True if the subscriber has written it.
+    pub is_own: bool,
+    xml: String,
+}
+
+impl LastRoomMessage {
+    /// Copies a message for a subscriber.
+    pub fn new(message: &RoomMessage, is_own: bool) -> Self {
+        let xml = String::from_utf8_lossy(&message.stanza.to_bytes()).into_owned();
+        Self { id: message.id.0, at: message.at, is_own, xml }
+    }
+
+    /// The message. `None` if it cannot be read.
+    pub fn parse(&self) -> Option<RoomMessage> {
+        let stanza = Stanza::parse(&self.xml).ok()?;
+        Some(RoomMessage { id: LogId(self.id), after: LogId(0), at: self.at, stanza })
+    }
 }
 
 /// The settings of a room that a list of chats shows. After a change, the room sends them to each subscriber's account
@@ -130,7 +169,7 @@ pub struct RoomLogRange {
     pub position: u64,
 }
 
-as_json! { NS; RoomSubscription = "subscribed", RoomDetails = "details" }
+as_json! { NS; RoomSubscription = "subscribed", RoomDetails = "details", LastRoomMessages = "last-messages" }
 
 elements! { NS;
     /// A reliable message from the room: the subscription has ended after this message. `None` if the room has ended.
@@ -145,6 +184,8 @@ elements! { NS;
     RoomLogTailAck = "confirmed" { id: LogId }
     /// From the account: it has no such subscription, or wants none.
     DeclineSubscription = "declined" {}
+    /// From a new account: the room's import had this subscription for it. From format level 8.
+    ResumeSubscription = "resume" { nick: String, nodes: Vec<String> = TextChildren("node", NS) }
     /// Behind a new subscription, or the end of a room: somebody else has asked for it. The account applies its rules
     /// about senders.
     SubscriptionActor = "actor" { jid: Jid }

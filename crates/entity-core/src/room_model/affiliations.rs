@@ -26,12 +26,23 @@ pub struct AffiliationRecord {
     /// In a room that hides its history: the last message that the person may not read. Otherwise zero.
     #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub joined_after: u64,
+    /// In an imported room: true if it was set after the import, and so is not a former user's. From format level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_set_here: bool,
 }
 
 impl AffiliationRecord {
     /// An affiliation without a nickname or a reason.
     pub fn new(affiliation: RoomAffiliation) -> Self {
-        Self { v: 1, affiliation, nick: None, reason: None, is_invited: false, joined_after: 0 }
+        Self {
+            v: 1,
+            affiliation,
+            nick: None,
+            reason: None,
+            is_invited: false,
+            joined_after: 0,
+            is_set_here: false,
+        }
     }
 }
 

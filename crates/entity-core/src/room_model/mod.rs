@@ -12,6 +12,7 @@ mod privileges;
 mod records;
 pub mod search_terms;
 mod stored_config;
+pub mod versions;
 
 pub use admission::JoinTerms;
 pub use affiliations::{AffiliationRecord, affiliation_query, is_room_member};

@@ -4,6 +4,7 @@ use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::stanza::xep_0359_stanza_ids::strip_own;
 use crate::{EntityKinds, protocol, scripts, stored};
+use std::ops::Range;
 use stentor_engine::{
     Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoredRecord, UnsettledRanges,
 };
@@ -41,14 +42,25 @@ pub fn stanza_text(stanza: &Stanza) -> String {
     String::from_utf8_lossy(&stanza.to_bytes()).into_owned()
 }
 
+/// The stages that the page at `cursor` can reach. Most stages of most owners are empty or short, so they are read at once.
+/// The page in the middle of a long stage has only that one.
+fn page_stages(kinds: &EntityKinds, key: &EntityKey, cursor: &ExportCursor) -> Range<usize> {
+    let count = (kinds.export_stages)(key).len();
+    cursor.stage..if cursor.after.is_some() { count.min(cursor.stage.saturating_add(1)) } else { count }
+}
+
 /// The store queries for the page at `cursor`.
 pub fn export_queries(kinds: &EntityKinds, key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
-    let after = cursor.after.as_deref();
-    match (kinds.export_stages)(key).get(cursor.stage) {
-        Some(&(ExportStage::Records(collection, _) | ExportStage::Omitted(collection, _))) => {
+    let stages = (kinds.export_stages)(key).get(page_stages(kinds, key, cursor)).unwrap_or_default();
+    stages.iter().flat_map(|stage| stage_queries(stage, cursor.after.as_deref())).collect()
+}
+
+fn stage_queries(stage: &ExportStage, after: Option<&str>) -> Vec<StoreQuery> {
+    match *stage {
+        ExportStage::Records(collection, _) | ExportStage::Omitted(collection, _) => {
             vec![StoreQuery::Records { collection, after: after.map(Into::into), limit: BATCH_SIZE }]
         }
-        Some(&ExportStage::Log(collection, name)) => vec![
+        ExportStage::Log(collection, name) => vec![
             StoreQuery::LogAfter {
                 after: LogId(after.and_then(|id| id.parse().ok()).unwrap_or(0)),
                 limit: BATCH_SIZE,
@@ -57,7 +69,6 @@ pub fn export_queries(kinds: &EntityKinds, key: &EntityKey, cursor: &ExportCurso
             StoreQuery::Record { collection: LOG, key: OPEN_RECORD.into() },
             StoreQuery::Record { collection, key: name.into() },
         ],
-        None => Vec::new(),
     }
 }
 
@@ -69,58 +80,83 @@ pub fn export_page(
     query_result: &[QueryResult],
 ) -> Option<ExportPage> {
     let stages = (kinds.export_stages)(key);
-    let mut page = ExportPage::default();
-    let mut bytes = 0;
-    let mut last = None;
-    let mut fits = |size: usize| {
-        bytes += size;
-        bytes - size < PAGE_BYTES
-    };
-    let count = match (stages.get(cursor.stage)?, query_result) {
-        (ExportStage::Records(collection, read), [QueryResult::Records(records)]) => {
-            for record in records.iter().take_while(|record| fits(record.value.len())) {
-                match read(record) {
-                    Some(pieces) => page.pieces.extend(pieces),
-                    None => page.unreadable.push(format!("record {} of {}", record.key, collection.0)),
-                }
-                last = Some(record.key.to_string());
-            }
-            records.len()
+    let mut builder = PageBuilder { key, page: ExportPage::default(), bytes: 0 };
+    let mut results = query_result;
+    let mut next = None;
+    for stage in page_stages(kinds, key, cursor) {
+        let after = builder.add_stage(stages.get(stage)?, &mut results)?;
+        let is_unfinished = after.is_some();
+        next = Some(ExportCursor { stage: if is_unfinished { stage } else { stage + 1 }, after });
+        if is_unfinished {
+            break;
         }
-        (ExportStage::Omitted(_, kind), [QueryResult::Records(records)]) => {
-            page.omitted.extend(records.iter().filter_map(kind).map(str::to_owned));
-            last = records.last().map(|record| record.key.to_string());
-            records.len()
-        }
-        (
-            ExportStage::Log(..),
-            [
-                QueryResult::Log(query_result),
-                QueryResult::Record(ids),
-                QueryResult::Record(open),
-                QueryResult::Record(other),
-            ],
-        ) => {
-            let log = LogExporter::new(key, ids.as_ref(), open.as_ref(), other.as_ref());
-            for row in query_result.iter().take_while(|row| fits(row.value.len())) {
-                match LogEntry::from_row(row) {
-                    Ok(entry) => {
-                        page.pieces.extend(log.message(row.id, entry).map(|message| (row.id.0, message)))
+    }
+    let next = next?;
+    builder.page.next = (next.stage < stages.len()).then_some(next);
+    Some(builder.page)
+}
+
+/// A page, and the bytes of the stored values in it.
+struct PageBuilder<'a> {
+    key: &'a EntityKey,
+    page: ExportPage,
+    bytes: usize,
+}
+
+impl PageBuilder<'_> {
+    /// Adds a stage from the first of `results`, and removes those. Returns the position after which the stage continues,
+    /// if it has filled its batch or the page. So no stage begins on a full page. The outer
+    /// `None` is a failure of the store.
+    fn add_stage(&mut self, stage: &ExportStage, results: &mut &[QueryResult]) -> Option<Option<String>> {
+        let Self { key, page, bytes } = self;
+        let mut fits = |size: usize| {
+            *bytes += size;
+            *bytes - size < PAGE_BYTES
+        };
+        let (count, last, rest) = match (stage, *results) {
+            (ExportStage::Records(collection, read), [QueryResult::Records(records), rest @ ..]) => {
+                let mut last = None;
+                for record in records.iter().take_while(|record| fits(record.value.len())) {
+                    match read(record) {
+                        Some(pieces) => page.pieces.extend(pieces),
+                        None => page.unreadable.push(format!("record {} of {}", record.key, collection.0)),
                     }
-                    Err(_) => page.unreadable.push(format!("log entry {}", row.id.0)),
+                    last = Some(record);
                 }
-                last = Some(row.id.0.to_string());
+                (records.len(), last.map(|record| record.key.to_string()), rest)
             }
-            query_result.len()
-        }
-        _ => return None,
-    };
-    page.next = match count == BATCH_SIZE as usize || bytes >= PAGE_BYTES {
-        true => Some(ExportCursor { stage: cursor.stage, after: last }),
-        false => Some(ExportCursor { stage: cursor.stage + 1, after: None })
-            .filter(|next| next.stage < stages.len()),
-    };
-    Some(page)
+            (ExportStage::Omitted(_, kind), [QueryResult::Records(records), rest @ ..]) => {
+                page.omitted.extend(records.iter().filter_map(kind).map(str::to_owned));
+                (records.len(), records.last().map(|record| record.key.to_string()), rest)
+            }
+            (
+                ExportStage::Log(..),
+                [
+                    QueryResult::Log(rows),
+                    QueryResult::Record(ids),
+                    QueryResult::Record(open),
+                    QueryResult::Record(other),
+                    rest @ ..,
+                ],
+            ) => {
+                let log = LogExporter::new(key, ids.as_ref(), open.as_ref(), other.as_ref());
+                let mut last = None;
+                for row in rows.iter().take_while(|row| fits(row.value.len())) {
+                    match LogEntry::from_row(row) {
+                        Ok(entry) => {
+                            page.pieces.extend(log.message(row.id, entry).map(|message| (row.id.0, message)))
+                        }
+                        Err(_) => page.unreadable.push(format!("log entry {}", row.id.0)),
+                    }
+                    last = Some(row.id);
+                }
+                (rows.len(), last.map(|id| id.0.to_string()), rest)
+            }
+            _ => return None,
+        };
+        *results = rest;
+        Some(if count == BATCH_SIZE as usize || *bytes >= PAGE_BYTES { last } else { None })
+    }
 }
 
 /// The records that say how the entries of a log are read.

@@ -188,11 +188,15 @@ pub fn request_from_json(json: String) -> Option<EntityCommand> {
     Stanza::parse(&request).ok().map(EntityCommand::Request)
 }
 
-/// The authors of the messages or items in the batch that a command delivers to a room or a node.
-pub fn authors_in(request: &EntityCommand) -> BTreeSet<BareJid> {
+/// The authors of the messages or items in the batch that a command delivers to a room or a node. As in a room's log,
+/// the `owner` itself stands for an unknown author.
+pub fn authors_in(request: &EntityCommand, owner: &BareJid) -> BTreeSet<BareJid> {
     let EntityCommand::Request(stanza) = request else { return BTreeSet::new() };
     let author = |record: &TransferRecord| match record {
-        TransferRecord::Message(message) => Some(Jid::parse(message.author.as_deref()?).ok()?.into_bare()),
+        TransferRecord::Message(message) => {
+            let author = message.author.as_deref().and_then(|author| Jid::parse(author).ok());
+            Some(author.map_or_else(|| owner.clone(), Jid::into_bare))
+        }
         TransferRecord::Item(item) => Some(Jid::parse(item.publisher.as_deref()?).ok()?.into_bare()),
         _ => None,
     };

@@ -33,6 +33,12 @@ pub struct WebhookQueueState {
     pub delivered_at: Option<u64>,
     /// Set while attempts fail: the time of the first, and the reason of the last.
     pub failure: Option<(u64, String)>,
+    /// The time of the next attempt, while attempts fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<u64>,
+    /// The number of dropped events of which the receiver knows, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_drops: Option<u64>,
     /// Since when the settings lack the webhook.
     pub(super) orphaned_at: Option<u64>,
 }
@@ -65,8 +71,12 @@ pub enum WebhookQueueRequest {
     Wait,
     /// The receiver has accepted all events up to the one with this id and serial number.
     Settle(u64, u64),
+    /// Like `Settle`, for a batch that has reported this number of dropped events.
+    SettleWithDrops(u64, u64, u64),
     /// An attempt has failed for this reason.
     Fail(String),
+    /// The next attempt is in this many milliseconds.
+    RetryIn(u64),
 }
 
 impl WebhookQueueRequest {
@@ -100,6 +110,8 @@ pub struct WebhookBatch {
     pub entries: u32,
     /// The id and the serial number of the last one.
     pub last: (u64, u64),
+    /// The number of dropped events that it reports.
+    pub dropped: u64,
 }
 
 impl QueueHead {
@@ -170,7 +182,8 @@ impl WebhookBatch {
         let (query_result, state) = log_and_state(query_result)?;
         let start = query_result.first().map_or(0, |row| row.id.0);
         let fits = |row: &&LogRow| row.id.0 == start || row.id.0 - start + row.value.len() as u64 <= bytes;
-        let mut batch = Self { events: Vec::new(), entries: 0, last: (state.removed, state.settled) };
+        let mut batch =
+            Self { events: Vec::new(), entries: 0, dropped: 0, last: (state.removed, state.settled) };
         for row in query_result.iter().take_while(fits) {
             batch.entries += 1;
             batch.last.0 = row.id.0;
@@ -196,6 +209,7 @@ impl WebhookBatch {
             let identity = format!("{} {} {count}", queue.jid(), self.last.1);
             self.events.push(WebhookEvent::dropped(&identity, at, count));
             self.last.1 = serial;
+            self.dropped += count;
         }
     }
 

@@ -46,6 +46,10 @@ pub enum WebhookEventKind {
     RoomDestroyed,
     /// A node of a service has a new item.
     ItemPublished,
+    /// A notification has ended for one subscriber of a node that asks for outcomes.
+    NotificationOutcome,
+    /// A subscriber has begun to miss notifications of a node.
+    NotificationGap,
     /// A personal node has a new item.
     PepPublished,
     /// An account was created.
@@ -60,6 +64,16 @@ pub enum WebhookEventKind {
     DeviceOnline,
     /// A client has been without a connection for the time that its host allows.
     DeviceOffline,
+    /// A request for a presence subscription has begun to wait for its answer.
+    ContactRequested,
+    /// A presence subscription has begun.
+    ContactAccepted,
+    /// A presence subscription has ended, or its request was declined or withdrawn.
+    ContactEnded,
+    /// An account has blocked an address.
+    ContactBlocked,
+    /// An account has ended a block.
+    ContactUnblocked,
     /// A user has reported an address.
     ReportCreated,
     /// An action of a script, for the script's own queues. No webhook can name it.
@@ -81,6 +95,8 @@ impl WebhookEventKind {
         ("room.created", Self::RoomCreated),
         ("room.destroyed", Self::RoomDestroyed),
         ("item.published", Self::ItemPublished),
+        ("notification.outcome", Self::NotificationOutcome),
+        ("notification.gap", Self::NotificationGap),
         ("pep.published", Self::PepPublished),
         ("account.created", Self::AccountCreated),
         ("account.disabled", Self::AccountDisabled),
@@ -88,6 +104,11 @@ impl WebhookEventKind {
         ("account.removed", Self::AccountRemoved),
         ("device.online", Self::DeviceOnline),
         ("device.offline", Self::DeviceOffline),
+        ("contact.requested", Self::ContactRequested),
+        ("contact.accepted", Self::ContactAccepted),
+        ("contact.ended", Self::ContactEnded),
+        ("contact.blocked", Self::ContactBlocked),
+        ("contact.unblocked", Self::ContactUnblocked),
         ("report.created", Self::ReportCreated),
     ];
 
@@ -107,10 +128,17 @@ impl WebhookEventKind {
                 | Self::RoomSubject
                 | Self::RoomMessageMissed
                 | Self::RoomMembership
+                | Self::NotificationOutcome
+                | Self::NotificationGap
                 | Self::PepPublished
                 | Self::MessageRefused
                 | Self::DeviceOnline
                 | Self::DeviceOffline
+                | Self::ContactRequested
+                | Self::ContactAccepted
+                | Self::ContactEnded
+                | Self::ContactBlocked
+                | Self::ContactUnblocked
         )
     }
 }

@@ -123,15 +123,22 @@ impl WebhookQueue {
                 self.long_poll = Some(request_id);
                 return;
             }
-            WebhookQueueRequest::Settle(id, serial)
+            WebhookQueueRequest::Settle(id, serial) | WebhookQueueRequest::SettleWithDrops(id, serial, _)
                 if serial <= self.state.count && id <= self.state.bytes =>
             {
+                // Two members may settle the same batch.
+                if let WebhookQueueRequest::SettleWithDrops(.., dropped) = request
+                    && serial > self.state.settled
+                {
+                    *self.state.reported_drops.get_or_insert_default() += dropped;
+                }
                 self.remove(id, effects);
+                self.state.retry_at = None;
                 self.state.settled = self.state.settled.max(serial);
                 self.state.delivered_at = Some(now.unix);
                 self.state.failure = None;
             }
-            WebhookQueueRequest::Settle(..) => {
+            WebhookQueueRequest::Settle(..) | WebhookQueueRequest::SettleWithDrops(..) => {
                 effects.reply(request_id, CommandReply::Failed);
                 return;
             }
@@ -139,6 +146,7 @@ impl WebhookQueue {
                 let since = self.state.failure.as_ref().map_or(now.unix, |(since, _)| *since);
                 self.state.failure = Some((since, reason));
             }
+            WebhookQueueRequest::RetryIn(delay) => self.state.retry_at = Some(now.unix.saturating_add(delay)),
         }
         self.put_state(effects);
         effects.reply(request_id, CommandReply::Done);

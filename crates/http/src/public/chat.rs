@@ -1,8 +1,12 @@
-//! `/chat`: a chat for browsers. The page is built into this server. It starts Converse.js, whose files are in a
-//! folder: the content of `dist` in the npm package `converse.js`.
+//! `/chat`: a chat for browsers. The page and its scripts are built into this server. They start Converse.js, whose
+//! files are in a folder: the content of `dist` in the npm package `converse.js`.
 //!
 //! The page is the same for everybody, and reads nothing from its address. Everything that differs is in a separate
 //! JSON file.
+
+mod scripts;
+
+use std::collections::BTreeMap;
 
 use actix_files::NamedFile;
 use actix_web::http::StatusCode;
@@ -15,14 +19,25 @@ use super::site::SiteDomain;
 use super::{PageLayout, PublicSite};
 
 const PAGE: &str = include_str!("chat/index.html");
-const START_SCRIPT: &str = include_str!("chat/start.js");
+/// The ids of the texts that the page's scripts show.
+const WORDS: [&str; 10] = [
+    "chat-account-disabled",
+    "chat-logged-out",
+    "chat-name",
+    "chat-not-sent",
+    "chat-upload-failed",
+    "chat-upload-interrupted",
+    "chat-waiting",
+    "fault",
+    "home-account",
+    "silent",
+];
 /// The chat is only available if this file exists.
 const CONVERSE_SCRIPT: &str = "converse.min.js";
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/chat").route(web::get().to(redirect)).route(web::head().to(redirect)))
         .service(web::resource("/chat/").route(web::get().to(page)).route(web::head().to(page)))
-        .service(web::resource("/chat/start.js").route(web::get().to(start)))
         .service(web::resource("/chat/settings.json").route(web::get().to(settings)))
         .service(web::resource("/chat/{file:.*}").route(web::get().to(file)).route(web::head().to(file)));
 }
@@ -81,26 +96,28 @@ fn policy(domain: &SiteDomain, other_names: &[String]) -> String {
     )
 }
 
-async fn start() -> HttpResponse {
-    response_builder(StatusCode::OK).content_type("text/javascript; charset=utf-8").body(START_SCRIPT)
-}
-
 async fn settings(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
     let info = request.connection_info();
     let Some(domain) = site.domain(info.host()) else {
         return response_builder(StatusCode::NOT_FOUND).finish();
     };
+    let language = PageLayout::new(&request, &site).language;
+    let words: BTreeMap<_, _> = WORDS.into_iter().map(|id| (id, language.text(id))).collect();
     let settings = serde_json::json!({
         "domain": domain.name,
         "url": domain.url,
         "websocket": domain.websocket_url(),
         "other_names": site.other_names,
-        "account_disabled": PageLayout::new(&request, &site).language.text("account-disabled"),
+        "has_account_page": site.account.is_some(),
+        "words": words,
     });
     response_builder(StatusCode::OK).content_type("application/json").body(settings.to_string())
 }
 
 async fn file(request: HttpRequest, path: web::Path<String>, site: web::Data<PublicSite>) -> HttpResponse {
+    if let Some(script) = scripts::find(&path) {
+        return response_builder(StatusCode::OK).content_type("text/javascript; charset=utf-8").body(script);
+    }
     let is_plain = path.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
     let file = Some(site.chat.join(&*path)).filter(|path| is_plain && path.is_file());
     match file.and_then(|path| NamedFile::open(path).ok()) {

@@ -6,15 +6,14 @@
 
 use std::fmt;
 use std::future::Future;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::pin::Pin;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
 use actix_web::{HttpRequest, HttpResponse, web};
-use serde::Deserialize;
 
-use super::page::escaped;
+use super::page::{FormFields, escaped, redirect_without_slash};
 use super::{PageLanguage, PageLayout, PublicSite, apps, chat};
 use crate::limits::FORM_BYTES_MAX;
 
@@ -90,21 +89,15 @@ impl fmt::Debug for dyn InvitationBackend {
     }
 }
 
-/// The fields of the form.
-#[derive(Deserialize)]
-struct SignupForm {
-    username: String,
-    password: String,
-    repeated: String,
-}
-
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     let invitation = web::resource("/invite/{host}/{token}")
         .app_data(web::FormConfig::default().limit(FORM_BYTES_MAX))
         .route(web::get().to(show))
         .route(web::head().to(show))
         .route(web::post().to(submit));
-    app.service(invitation).service(web::resource("/invite/form.js").route(web::get().to(script)));
+    app.service(invitation)
+        .route("/invite/{host}/{token}/", web::get().to(redirect_without_slash))
+        .service(web::resource("/invite/form.js").route(web::get().to(script)));
 }
 
 async fn script() -> HttpResponse {
@@ -137,17 +130,29 @@ async fn submit(
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let language = page_layout.language;
     if let Some(refusal) = page_layout.cross_site_refusal("invite-nothing") {
         return refusal;
     }
-    let signup_form = page_layout.read_form::<SignupForm>(body).await;
-    let (host, token) = path.into_inner();
+    let fields = page_layout.read_form(body).await;
+    let handler = sign_up(request.clone(), site.clone(), path.into_inner(), fields.clone());
+    page_layout.handle_once(&fields, Box::pin(handler)).await
+}
+
+async fn sign_up(
+    request: HttpRequest,
+    site: web::Data<PublicSite>,
+    (host, token): (String, String),
+    fields: FormFields,
+) -> HttpResponse {
+    let page_layout = PageLayout::new(&request, &site);
+    let language = page_layout.language;
     let page = match find(&site, &host, &token).await {
         Ok(invitation) => InvitationPage { layout: &page_layout, host: &host, invitation },
         Err(error) => return unavailable(&page_layout, &error),
     };
-    let Some(SignupForm { username, password, repeated }) = signup_form else {
+    let [Some(username), Some(password), Some(repeated)] =
+        ["username", "password", "repeated"].map(|name| fields.get(name))
+    else {
         return page.render(StatusCode::BAD_REQUEST, "", &language.text("incomplete"));
     };
     // The keyboards of phones add a space after a word.
@@ -155,14 +160,14 @@ async fn submit(
     if password != repeated {
         return page.render(StatusCode::BAD_REQUEST, username, &language.text("passwords-differ"));
     }
-    let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    let signup_request =
-        SignupRequest { address, host: host.clone(), token, username: username.to_owned(), password };
-    // A separate task keeps running if the browser disconnects. Otherwise, a used invitation could stay valid.
-    let task_site = site.clone();
-    let accepted =
-        actix_web::rt::spawn(async move { task_site.invitations.accept(signup_request).await }).await;
-    match accepted.unwrap_or(Err(AccountLinkError::Internal)) {
+    let signup_request = SignupRequest {
+        address: page_layout.peer(),
+        host: host.clone(),
+        token,
+        username: username.to_owned(),
+        password: password.to_owned(),
+    };
+    match site.invitations.accept(signup_request).await {
         Ok(account) => welcome(&page_layout, &account),
         Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
         Err(error) => page.render(error.status(), username, &error.text(language)),

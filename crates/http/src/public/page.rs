@@ -1,18 +1,20 @@
 //! The layout of the pages for users: `/`, invitations, password resets and accounts. They load nothing from other
 //! sites, and reveal nothing to them.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::LazyLock;
 
 use actix_web::http::StatusCode;
+use actix_web::http::header::LOCATION;
 use actix_web::rt::time::timeout;
 use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use super::{PageLanguage, PublicSite};
 use crate::browser::{STYLE, html, is_cross_site};
+use crate::forms::{FormHandler, FormNotice, FormSubmission, with_form_ids};
 use crate::limits::FORM_TIMEOUT;
 
 /// The style is part of each page, so the policy names it by its hash.
@@ -33,6 +35,17 @@ pub struct OperatorBranding {
     pub logo: Option<(&'static str, Vec<u8>)>,
     /// The address of the terms of use.
     pub terms: Option<String>,
+}
+
+/// The names and values of a form. It has none if it was invalid or too large, or has arrived too slowly.
+#[derive(Clone)]
+pub(super) struct FormFields(Vec<(String, String)>);
+
+impl FormFields {
+    /// The value of a field.
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
 }
 
 /// Renders the pages for one request.
@@ -63,12 +76,35 @@ impl<'a> PageLayout<'a> {
         Some(self.page(StatusCode::FORBIDDEN, &self.language.text(title_id), &content))
     }
 
-    /// Reads the form in the request's body. `None` if it is invalid, too large, or arrives too slowly.
-    pub(super) async fn read_form<T: DeserializeOwned + 'static>(&self, body: web::Payload) -> Option<T> {
+    /// The network address of the browser.
+    pub fn peer(&self) -> IpAddr {
+        self.request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip())
+    }
+
+    /// Reads the form in the request's body.
+    pub(super) async fn read_form(&self, body: web::Payload) -> FormFields {
         let mut payload = body.into_inner();
-        let form =
-            timeout(FORM_TIMEOUT, web::Form::<T>::from_request(self.request, &mut payload)).await.ok()?;
-        form.ok().map(web::Form::into_inner)
+        match timeout(FORM_TIMEOUT, web::Form::from_request(self.request, &mut payload)).await {
+            Ok(Ok(web::Form(fields))) => FormFields(fields),
+            _ => FormFields(Vec::new()),
+        }
+    }
+
+    /// Carries out the form with these fields, unless it has already succeeded.
+    pub(super) async fn handle_once(&self, fields: &FormFields, handler: FormHandler) -> HttpResponse {
+        let submission = FormSubmission::new(self.request, self.peer(), &fields.0);
+        let result = self.site.forms.handle_once(submission, handler).await;
+        result.unwrap_or_else(|notice| self.form_notice(notice, "../../"))
+    }
+
+    /// The page that takes the place of a form's response. Its button leads to the relative URL `next`.
+    pub fn form_notice(&self, notice: FormNotice, next: &str) -> HttpResponse {
+        let [title, text] = notice.message_ids().map(|id| self.language.text(id));
+        // The script of an invitation keeps its form if the response has a problem.
+        let id = if notice.status().is_success() { "" } else { " id=\"problem\"" };
+        let button = self.language.text("form-continue");
+        let content = format!("<p{id}>{text}</p><p><a class=\"button\" href=\"{next}\">{button}</a></p>");
+        self.page(notice.status(), &title, &content)
     }
 
     /// A link to the operator's terms of use, if there are any.
@@ -94,8 +130,14 @@ impl<'a> PageLayout<'a> {
              <title>{title}</title><style>{STYLE}</style></head><body><main class=\"sheet\">\
              <div class=\"operator\">{brand}</div><h1>{title}</h1>{content}{terms}</main></body></html>\n"
         );
-        html(status, &POLICY).body(text)
+        html(status, &POLICY).body(with_form_ids(&text))
     }
+}
+
+/// Redirects a link to which a mail program or a person has added a final slash.
+pub(super) async fn redirect_without_slash(request: HttpRequest) -> HttpResponse {
+    let last_segment = request.path().rsplit('/').nth(1).unwrap_or_default();
+    HttpResponse::SeeOther().insert_header((LOCATION, format!("../{last_segment}"))).finish()
 }
 
 /// Escapes text for an element, or for an attribute in double quotes.

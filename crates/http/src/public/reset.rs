@@ -2,13 +2,12 @@
 //! chat app does not consume the link.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
-use serde::Deserialize;
 
-use super::page::escaped;
+use super::page::{FormFields, escaped, redirect_without_slash};
 use super::{AccountLinkError, AccountLinkFuture, PageLayout, PublicSite, chat};
 use crate::limits::FORM_BYTES_MAX;
 
@@ -40,26 +39,18 @@ impl fmt::Debug for dyn PasswordResetBackend {
     }
 }
 
-/// The fields of the form.
-#[derive(Deserialize)]
-struct PasswordResetForm {
-    password: String,
-    repeated: String,
-}
-
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     let reset = web::resource("/reset/{account}/{token}")
         .app_data(web::FormConfig::default().limit(FORM_BYTES_MAX))
         .route(web::get().to(show))
         .route(web::head().to(show))
         .route(web::post().to(submit));
-    app.service(reset);
+    app.service(reset).route("/reset/{account}/{token}/", web::get().to(redirect_without_slash));
 }
 
-fn link(request: &HttpRequest, path: web::Path<(String, String)>) -> PasswordResetRequest {
+fn link(page_layout: &PageLayout<'_>, path: web::Path<(String, String)>) -> PasswordResetRequest {
     let (account, token) = path.into_inner();
-    let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    PasswordResetRequest { address, account, token }
+    PasswordResetRequest { address: page_layout.peer(), account, token }
 }
 
 async fn show(
@@ -67,8 +58,8 @@ async fn show(
     path: web::Path<(String, String)>,
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let link = link(&request, path);
     let page_layout = PageLayout::new(&request, &site);
+    let link = link(&page_layout, path);
     match site.resets.check(&link).await {
         Ok(length_min) => form(&page_layout, StatusCode::OK, &link, length_min, ""),
         Err(error) => unavailable(&page_layout, &error),
@@ -82,24 +73,34 @@ async fn submit(
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let language = page_layout.language;
     if let Some(refusal) = page_layout.cross_site_refusal("reset-nothing") {
         return refusal;
     }
-    let fields = page_layout.read_form::<PasswordResetForm>(body).await;
-    let link = link(&request, path);
+    let fields = page_layout.read_form(body).await;
+    let handler = reset(request.clone(), site.clone(), link(&page_layout, path), fields.clone());
+    page_layout.handle_once(&fields, Box::pin(handler)).await
+}
+
+async fn reset(
+    request: HttpRequest,
+    site: web::Data<PublicSite>,
+    link: PasswordResetRequest,
+    fields: FormFields,
+) -> HttpResponse {
+    let page_layout = PageLayout::new(&request, &site);
+    let language = page_layout.language;
     let length_min = match site.resets.check(&link).await {
         Ok(length_min) => length_min,
         Err(error) => return unavailable(&page_layout, &error),
     };
     let render_form = |status, problem: String| form(&page_layout, status, &link, length_min, &problem);
-    let Some(PasswordResetForm { password, repeated }) = fields else {
+    let [Some(password), Some(repeated)] = ["password", "repeated"].map(|name| fields.get(name)) else {
         return render_form(StatusCode::BAD_REQUEST, language.text("incomplete"));
     };
     if password != repeated {
         return render_form(StatusCode::BAD_REQUEST, language.text("passwords-differ"));
     }
-    match site.resets.reset(&link, password).await {
+    match site.resets.reset(&link, password.to_owned()).await {
         Ok(()) => {
             let done = language.format("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
             let content = format!("<p>{done}</p>{}", chat::button(&page_layout, ROOT));

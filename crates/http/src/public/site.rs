@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use actix_web::web;
 
 use super::{BoshHandler, InvitationBackend, OperatorBranding, PasswordResetBackend, UploadSettings};
+use crate::forms::FormReceipts;
 
 /// The content of the public port.
 #[derive(Debug)]
@@ -18,6 +19,8 @@ pub struct PublicSite {
     pub invitations: Box<dyn InvitationBackend>,
     /// Checks and uses the links to reset passwords.
     pub resets: Box<dyn PasswordResetBackend>,
+    /// Carries out each form once, however often a browser sends it.
+    pub forms: Box<dyn FormReceipts>,
     /// The page on which users manage their accounts, if it is on.
     pub account: Option<ExtraRoutes>,
     /// How the operator appears on the pages.

@@ -147,25 +147,27 @@ fn incomplete_request_times_out() {
     assert!(response.is_empty() || response.starts_with("HTTP/1.1 408"), "{response}");
 }
 
-/// There are more connections than the limit. The last one is served only after another has ended.
+/// There are more connections than the limit. Each further one is served at once, and ends the oldest one.
 #[test]
 fn number_of_connections_is_limited() {
-    let (_http, server, address) = start();
-    server.never_responds.store(true, Ordering::SeqCst);
-    // Each connection counts against the limit until it times out.
-    let mut holding: Vec<_> = (0..CONNECTIONS_MAX).map(|_| connect(address)).collect();
-    for stream in &mut holding {
-        stream.write_all(b"GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
+    let (_http, _, address) = start();
+    let request = b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n";
+    let is_served = |stream: &mut TcpStream| {
+        let mut response = Vec::new();
+        let mut byte = [0];
+        let _ = stream.write_all(request);
+        while !response.ends_with(b"ok\n") && stream.read_exact(&mut byte).is_ok() {
+            response.extend(byte);
+        }
+        response.starts_with(b"HTTP/1.1 200")
+    };
+    let mut open = Vec::new();
+    for _ in 0..=CONNECTIONS_MAX {
+        let mut stream = connect(address);
+        assert!(is_served(&mut stream));
+        open.push(stream);
     }
-    let mut late = connect(address);
-    late.write_all(b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
-    assert!(rest(&mut late).starts_with("HTTP/1.1 200"));
-    // At least one earlier connection has ended.
-    let timed_out = holding.into_iter().filter(|stream| {
-        stream.set_nonblocking(true).unwrap();
-        stream.peek(&mut [0; 16]).is_ok()
-    });
-    assert!(timed_out.count() > 0);
+    assert!(!is_served(&mut open[0]) && is_served(&mut open[1]));
 }
 
 #[test]

@@ -90,9 +90,10 @@ pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<
     }
     let is_given =
         |role: &&ErlangTerm| role.at(1).is_atom(if is_moderated { "participant" } else { "visitor" });
+    let voices = if is_moderated { "voices in rooms" } else { "revoked voices in rooms" };
     let hats = options.get("hats_users").parts().iter().map(|person| (person, "hats in rooms"));
-    for (person, reason) in hats
-        .chain(options.get("roles").parts().iter().filter(is_given).map(|person| (person, "voices in rooms")))
+    for (person, reason) in
+        hats.chain(options.get("roles").parts().iter().filter(is_given).map(|person| (person, voices)))
     {
         collector.report_omitted(format!("{jid} {}", address(person.at(0))), reason)?;
     }

@@ -35,16 +35,21 @@ pub fn write_export(spool: &ImportSpool, domain: &str, out: &mut dyn Write, path
 
 /// Writes the data of one person: the account in a spool, and the messages of the spool's rooms and the items of its
 /// nodes, which the person has written. These are only a part of their rooms and nodes, so an import does not read them.
+/// `comment` precedes the root element.
 ///
 /// # Errors
 /// The spool or `out` has failed.
 pub fn write_personal_export(
     spool: &ImportSpool,
     account: &TransferOwner,
+    comment: Option<&str>,
     out: &mut dyn Write,
     path: &Path,
 ) -> Result {
     let mut writer = PieWriter::begin(out, path, None)?;
+    if let Some(comment) = comment {
+        writer.write_line(&format!("<!-- {comment} -->"))?;
+    }
     let host = host_tags(account.domain());
     let around: Vec<String> = host.iter().cloned().chain(owner_tag(account)).collect();
     writer.enter(&around)?;

@@ -66,3 +66,28 @@ fn messages_with_same_id_are_imported_once() {
     assert_eq!(seen, [json!(["first", false]), json!(["second", true])]);
     assert!(report.left_out.keys().eq(["archived messages: an earlier one has the same id"]), "{report:?}");
 }
+
+#[test]
+fn different_messages_with_one_time_as_their_id_are_all_imported() {
+    let spool = ImportSpool::new().unwrap();
+    let owner = stentor_transfer::TransferOwner::Account("a@h".into());
+    for xml in ["first", "second", "first", "third", "second"] {
+        let message = json!({ "message": { "id": "7000000", "at": 7_000, "xml": xml, "is_archived": true,
+            "is_waiting": false, "is_author_hidden": false } });
+        spool.add(&owner, 7_000_000, serde_json::from_value(message).unwrap()).unwrap();
+    }
+    let messages =
+        pieces_by_kind(&contents(spool, &mut MigrationReport::default()).unwrap(), "a@h", "message");
+    let texts: Vec<_> = messages.iter().map(|message| message["xml"].as_str().unwrap()).collect();
+    assert_eq!(texts, ["first", "second", "third"]);
+    let ids: std::collections::BTreeSet<_> =
+        messages.iter().map(|message| message["id"].as_str().unwrap()).collect();
+    assert!(ids.len() == 3 && messages[0]["id"] == "7000000", "{messages:?}");
+}
+
+#[test]
+fn report_does_not_call_the_node_of_a_service_personal() {
+    let owner = stentor_transfer::TransferOwner::Node { service: "pubsub.h".into(), name: "news".into() };
+    let settings = serde_json::from_value(json!({ "settings": { "node": "", "fields": {} } })).unwrap();
+    assert_eq!(MigrationReport::kind(&owner, &settings), "nodes of services");
+}

@@ -35,7 +35,7 @@ impl From<String> for AcmeError {
 
 impl From<ControlError> for AcmeError {
     fn from(error: ControlError) -> Self {
-        error.message.into()
+        error.to_string().into()
     }
 }
 

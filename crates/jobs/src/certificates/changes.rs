@@ -56,9 +56,8 @@ impl Keystore {
         let name = normalize_name(name)?;
         self.update(|table| match table.get(&name) {
             Some(_) => Ok([(name.clone(), None)].into()),
-            None => Err(ControlError::not_found(format!(
-                "no certificate is stored for {name}; see `stentor certificate list`"
-            ))),
+            None => Err(ControlError::not_found(format!("no certificate is stored for {name}"))
+                .with_hint("see `stentor certificate list`")),
         })
         .await?;
         let ordered = self
@@ -103,7 +102,8 @@ impl Keystore {
                 host.domain
             ))),
             None if !name.starts_with("*.") => {
-                Err(ControlError::not_found(format!("there is no domain {name}; see `stentor domain list`")))
+                Err(ControlError::not_found(format!("there is no domain {name}"))
+                    .with_hint("see `stentor domain list`"))
             }
             _ => Ok(()),
         }

@@ -4,14 +4,16 @@ use super::Keystore;
 use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope, summarize_names};
 use crate::{ControlResult, JobContext, without_final_period};
 
+const LIST_COMMAND: &str = "stentor certificate list";
+
 /// Reports the stored certificates that expire soon.
 pub(crate) const EXPIRY_HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
         let alert = |warning: String| {
             let warning = without_final_period(warning);
-            let text = format!("Renewal is overdue: {warning}. Run `stentor certificate list` for details.");
-            AlertSubject::Certificate.urgent(text)
+            let text = format!("Renewal is overdue: {warning}.");
+            AlertSubject::Certificate.urgent(text).with_command(LIST_COMMAND)
         };
         Box::pin(std::future::ready(Ok(context.keystore.warnings().into_iter().map(alert).collect())))
     },
@@ -61,18 +63,14 @@ async fn domain_alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> 
     let mut alerts = Vec::new();
     if !missing.is_empty() {
         let text = format!(
-            "There is no certificate, so clients do not trust the server: {}. Add one with \
-             `stentor certificate add`, or set acme = true.",
+            "There is no certificate, so clients do not trust the server: {}. Set acme = true, or add one.",
             summarize_names(&missing)
         );
-        alerts.push(AlertSubject::Certificate.urgent(text));
+        alerts.push(AlertSubject::Certificate.urgent(text).with_command("stentor certificate add"));
     }
     if !failing.is_empty() {
-        let text = format!(
-            "The certificate cannot be renewed or read: {}. Run `stentor certificate list` for details.",
-            summarize_names(&failing)
-        );
-        alerts.push(AlertSubject::Certificate.warning(text));
+        let text = format!("The certificate cannot be renewed or read: {}.", summarize_names(&failing));
+        alerts.push(AlertSubject::Certificate.warning(text).with_command(LIST_COMMAND));
     }
     alerts.extend(self_signed_alert(self_signed));
     Ok(alerts)

@@ -229,9 +229,8 @@ impl Keystore {
                 _ => sleep(DOMAIN_RETRY_DELAY).await,
             }
         }
-        let message =
-            "the change was not confirmed in time; `stentor certificate list` shows whether it was made";
-        Err(ControlError::timed_out(message))
+        Err(ControlError::timed_out("the change was not confirmed in time")
+            .with_hint("`stentor certificate list` shows whether it was made"))
     }
 
     /// Makes the other members apply the changes that the store has now. Returns the name of each, and the ids of its

@@ -46,6 +46,10 @@ pub(crate) const NAME_ATTEMPTS: u32 = 3;
 /// Seconds after an order at which the names that the CA has refused are retried.
 pub(crate) const MISSING_NAME_RETRY_DELAYS: [u64; 3] = [3_600, 24 * 3_600, 7 * 24 * 3_600];
 
+/// Seconds for which a certificate is not duplicated by a request that finds names still refused. Let's Encrypt issues
+/// five certificates with the same names, and then one in this time.
+pub(crate) const DUPLICATE_INTERVAL: u64 = 34 * 3_600;
+
 /// The most seconds that a domain waits if the CA asks for that. The limits of Let's Encrypt last for a week.
 pub(crate) const RETRY_AFTER_MAX: u64 = 7 * 24 * 3_600;
 

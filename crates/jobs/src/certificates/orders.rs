@@ -10,10 +10,10 @@ use super::Keystore;
 use super::acme::{self, AcmeError, RejectedNames};
 use super::https::AcmeHttpClient;
 use super::keystore::KeystoreWrites;
-use super::limits::{MISSING_NAME_RETRY_DELAYS, NAME_ATTEMPTS, ORDER_TIMEOUT};
+use super::limits::{DUPLICATE_INTERVAL, MISSING_NAME_RETRY_DELAYS, NAME_ATTEMPTS, ORDER_TIMEOUT};
 use super::record::{AcmeOrderState, KeystoreRecord, StoredCertificate, ca_record_name, now};
 use super::report::date;
-use super::schedule::{OrderReason, retry_time};
+use super::schedule::{OrderReason, is_duplicate_limit, retry_time};
 use super::table::KeystoreTable;
 use crate::limits::DOMAIN_WORK_DELAY;
 use crate::{ControlError, ControlErrorKind, ControlResult};
@@ -71,7 +71,7 @@ impl<'a> OrderAttempt<'a> {
         let end = Instant::now() + ORDER_TIMEOUT;
         loop {
             let finish = |table: &KeystoreTable| match &result {
-                Ok(outcome) => self.success_writes(table, outcome),
+                Ok(outcome) => self.success_writes(table, outcome, order_reason),
                 Err(failure) => self.failure_writes(table, failure, limited_until),
             };
             match self.keystore.update(finish).await {
@@ -188,9 +188,21 @@ impl<'a> OrderAttempt<'a> {
         let can_wait = order_reason != OrderReason::Requested
             && before.order.attempts <= NAME_ATTEMPTS
             && old.is_some_and(|old| old.expires > now() + 24 * 3_600);
+        // An operator who tries to repair a name must not use up the certificates for the other names. An older
+        // certificate is replaced, since the request may be for a new key.
+        let recent = old.filter(|old| {
+            old.directory.as_deref() == Some(self.directory) && now() < old.stored_at() + DUPLICATE_INTERVAL
+        });
         let mut missing = RejectedNames::new();
         let order = loop {
-            if order_reason == OrderReason::MissingNames && names.iter().all(has) {
+            let avoids_duplicate = match order_reason {
+                OrderReason::MissingNames => true,
+                OrderReason::Requested => {
+                    !missing.is_empty() && recent.is_some_and(|recent| recent.names.len() == names.len())
+                }
+                OrderReason::Renewal | OrderReason::First => false,
+            };
+            if avoids_duplicate && names.iter().all(has) {
                 return Ok(OrderOutcome { issued: None, missing });
             }
             if !missing.is_empty() {
@@ -268,16 +280,19 @@ impl<'a> OrderAttempt<'a> {
         &self,
         table: &KeystoreTable,
         OrderOutcome { issued, missing }: &OrderOutcome,
+        order_reason: OrderReason,
     ) -> ControlResult<KeystoreWrites> {
         let before = self.claimed_record(table)?;
         let now = now();
         let mut order = AcmeOrderState { missing: missing.clone(), ..AcmeOrderState::default() };
-        if issued.is_none() {
-            order.is_asked = before.order.is_asked;
-            order.missing_retries.extend(before.order.missing_retries.iter().filter(|at| **at > now));
-        } else if missing.keys().any(|name| !before.order.missing.contains_key(name)) {
+        // A request during this attempt has reset the count of attempts.
+        let is_request_served = order_reason == OrderReason::Requested && before.order.attempts > 0;
+        order.is_asked = issued.is_none() && before.order.is_asked && !is_request_served;
+        if missing.keys().any(|name| !before.order.missing.contains_key(name)) {
             // Names that stay missing for good are tried only with each renewal.
             order.missing_retries.extend(MISSING_NAME_RETRY_DELAYS.map(|pause| now + pause));
+        } else if issued.is_none() {
+            order.missing_retries.extend(before.order.missing_retries.iter().filter(|at| **at > now));
         }
         let mut record = issued.clone().unwrap_or(before);
         record.order = order;
@@ -299,6 +314,10 @@ impl<'a> OrderAttempt<'a> {
         order.error = Some(acme_error.text.clone());
         order.retries = retry_time(order.attempts, expires, now);
         order.limited_until = limited_until.unwrap_or_default();
+        if is_duplicate_limit(&acme_error.text) {
+            // The CA still issues a certificate with other names. So only retries wait, and a request does not.
+            order.retries = order.retries.max(std::mem::take(&mut order.limited_until));
+        }
         let mut writes = KeystoreWrites::from([(self.domain.to_owned(), Some(record))]);
         if limited_until.is_some() || acme_error.is_account_unknown {
             writes.extend([self.updated_ca_record(table, |record| {

@@ -139,6 +139,11 @@ impl StoredCertificate {
         Ok((certificate, der))
     }
 
+    /// When it was stored, to within a few seconds. It follows from the time of its renewal.
+    pub(super) fn stored_at(&self) -> u64 {
+        self.expires.saturating_sub(self.expires.saturating_sub(self.renews).saturating_mul(3))
+    }
+
     /// The domain's own certificate.
     pub(super) fn leaf(&self) -> CertificateDer<'_> {
         self.chain.first().map_or(&[][..], |leaf| &leaf.0).into()

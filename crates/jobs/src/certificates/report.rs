@@ -86,9 +86,8 @@ impl Keystore {
         let name = normalize_name(name)?;
         self.catch_up().await?;
         if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
-            return Err(ControlError::not_found(format!(
-                "there is no domain {name}; see `stentor domain list`"
-            )));
+            return Err(ControlError::not_found(format!("there is no domain {name}"))
+                .with_hint("see `stentor domain list`"));
         }
         Ok(self.with_served_certificate(self.describe(&name)))
     }

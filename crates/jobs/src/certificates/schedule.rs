@@ -132,6 +132,11 @@ pub(super) fn retry_time(attempts: u32, expires: Option<u64>, now: u64) -> u64 {
     now + left.map_or(pause, |left| pause.min(ORDER_RETRY_DELAY_NEAR_EXPIRY.max(left / 4)))
 }
 
+/// True if the CA's reason for a rate limit concerns only certificates with exactly the names of the refused order.
+pub(super) fn is_duplicate_limit(reason: &str) -> bool {
+    reason.contains("exact set")
+}
+
 impl CaState {
     /// When the next order may begin. The orders of an hour can follow each other at once.
     pub(super) fn next_order_time(&self, per_hour_max: u64) -> u64 {
@@ -154,7 +159,7 @@ impl CaState {
             Some((name, _)) if self.paused_names.len() < PAUSED_NAMES_MAX => {
                 self.paused_names.insert(name.to_owned(), until);
             }
-            None if !reason.contains("exact set") => self.paused_until = until.min(now + CA_PAUSE_MAX),
+            None if !is_duplicate_limit(reason) => self.paused_until = until.min(now + CA_PAUSE_MAX),
             _ => {}
         }
     }

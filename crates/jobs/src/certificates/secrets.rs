@@ -1,19 +1,16 @@
 //! The encryption of stored keys, with secrets that only the members have.
 //!
-//! A key is encrypted by XChaCha20-Poly1305, with a random nonce. The name of its record is the associated data, so
-//! somebody who can write to the database cannot give one domain's key to another.
+//! The name of a key's record is the associated data, so somebody who can write to the database cannot give one
+//! domain's key to another.
 
 use bytes::Bytes;
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_config::GossipKeyBytes;
 use zeroize::Zeroizing;
 
 use super::record::Base64Bytes;
-
-const NONCE_BYTES: usize = 24;
+use crate::sealing::SealingKey;
 
 /// An encrypted key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,7 +23,7 @@ pub(super) struct SealedKey {
 
 /// The secrets of a member, the preferred one first.
 #[derive(Default)]
-pub(super) struct KeystoreSecrets(Vec<(String, XChaCha20Poly1305)>);
+pub(super) struct KeystoreSecrets(Vec<(String, SealingKey)>);
 
 impl KeystoreSecrets {
     pub(super) fn new(secrets: &[GossipKeyBytes]) -> Self {
@@ -36,7 +33,7 @@ impl KeystoreSecrets {
                 Zeroizing::new(Sha256::new_with_prefix(purpose).chain_update(&secret[..]).finalize().into())
             };
             let id = derive("stentor keystore id").iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-            (id, XChaCha20Poly1305::new((&*derive("stentor keystore key")).into()))
+            (id, SealingKey::new(&derive("stentor keystore key")))
         };
         Self(secrets.iter().map(make).collect())
     }
@@ -49,27 +46,19 @@ impl KeystoreSecrets {
         self.cipher(id).is_some()
     }
 
-    fn cipher(&self, id: &str) -> Option<&XChaCha20Poly1305> {
+    fn cipher(&self, id: &str) -> Option<&SealingKey> {
         self.0.iter().find(|(own, _)| own == id).map(|(_, cipher)| cipher)
     }
 
     /// Encrypts the key of the record `name`. `None` without that secret, or without random numbers.
     pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Option<SealedKey> {
-        let mut nonce = [0; NONCE_BYTES];
-        getrandom::fill(&mut nonce).ok()?;
-        let text = self.cipher(id)?.encrypt(&XNonce::from(nonce), Payload { msg: key, aad: name.as_bytes() });
-        Some(SealedKey {
-            by: id.to_owned(),
-            data: Base64Bytes(Bytes::from([&nonce[..], &text.ok()?].concat())),
-        })
+        let sealed = self.cipher(id)?.seal(key, name.as_bytes())?;
+        Some(SealedKey { by: id.to_owned(), data: Base64Bytes(Bytes::from(sealed)) })
     }
 
     /// Decrypts the key of the record `name`. `None` without its secret, or if it was changed.
     pub(super) fn open(&self, name: &str, sealed: &SealedKey) -> Option<Zeroizing<Vec<u8>>> {
-        let (nonce, msg) = sealed.data.0.split_first_chunk::<NONCE_BYTES>()?;
-        let key =
-            self.cipher(&sealed.by)?.decrypt(&XNonce::from(*nonce), Payload { msg, aad: name.as_bytes() });
-        key.ok().map(Zeroizing::new)
+        self.cipher(&sealed.by)?.open(&sealed.data.0, name.as_bytes())
     }
 }
 
@@ -89,5 +78,13 @@ mod tests {
             secrets(&[2]).open("a.example", &sealed).is_none() && own.open("b.example", &sealed).is_none()
         );
         assert_ne!(own.seal(&sealed.by, "a.example", b"key").unwrap(), sealed);
+    }
+
+    #[test]
+    fn key_in_the_released_format_opens() {
+        let stored =
+            r#"{"by":"ad65d751","data":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYX6PXj3nDlAHk4huTY0iQECTcEFw=="}"#;
+        let secrets = KeystoreSecrets::new(&[[1; 32].into()]);
+        assert_eq!(*secrets.open("a.example", &serde_json::from_str(stored).unwrap()).unwrap(), b"key");
     }
 }

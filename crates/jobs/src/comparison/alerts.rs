@@ -88,7 +88,7 @@ pub(super) fn clock_alerts(
             "The clock of {ahead} is about {offset} ahead of the clock of {behind}. Synchronise the clocks of all \
              cluster members, for example with NTP."
         );
-        alerts.push(HealthAlert { subject: AlertSubject::Member, is_urgent, text });
+        alerts.push(HealthAlert { is_urgent, ..AlertSubject::Member.warning(text) });
     }
     alerts
 }

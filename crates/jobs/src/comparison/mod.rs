@@ -17,11 +17,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use stentor_config::{Config, SharedSettings};
 use stentor_engine::ClusterMemberId;
-use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::{ClusterHandle, ClusterMemberStatus};
+use stentor_runtime::{RuntimeHandle, TickTimer};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use crate::JobContext;
 use crate::health::{HealthAlert, HealthCheck, HealthScope};
@@ -132,6 +131,7 @@ impl ClusterSettingsComparison {
     /// Compares the members, and logs each new difference, until the future is dropped.
     pub async fn run(self: Arc<Self>, runtime_handle: RuntimeHandle, cluster: ClusterHandle) {
         let mut logged = Vec::new();
+        let mut timer = TickTimer::new();
         for turn in 0_usize.. {
             self.identify_upload_folder().await;
             let Some(status) = cluster.status().await else { return };
@@ -155,15 +155,20 @@ impl ClusterSettingsComparison {
                 tracing::info!("the settings and clocks of the cluster members agree again");
             }
             logged = alerts;
-            // Either is a reason for the next round.
-            let _ = timeout(MEMBER_COMPARISON_INTERVAL, self.wakeup.notified()).await;
+            tokio::select! {
+                () = timer.sleep(MEMBER_COMPARISON_INTERVAL) => {}
+                () = self.wakeup.notified() => {}
+            }
         }
     }
 
     /// Reads the id in each round, because a shared folder can be mounted late. Uploads report a folder that fails.
     async fn identify_upload_folder(&self) {
         let folder = self.state.lock().uploads.clone();
-        let found = spawn_blocking(move || UploadFolder::read(&folder?).ok()).await.ok().flatten();
+        let found = match folder {
+            Some(folder) => spawn_blocking(move || UploadFolder::read(&folder).ok()).await.ok().flatten(),
+            None => None,
+        };
         self.state.lock().own.upload_folder = found;
     }
 

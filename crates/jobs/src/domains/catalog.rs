@@ -199,9 +199,9 @@ pub fn salt(store: &(impl SharedStore + ?Sized)) -> Result<u64, StoreError> {
     let reader = store.backend(LaneId { member: ClusterMemberId(0), lane: 0 })?.reader();
     match reader.query(&catalog::key(), &[salt_query()]).pop() {
         Some(QueryResult::Record(record)) => catalog::decode_salt(record.as_ref())
-            .map_err(|error| StoreError::Engine(unreadable(SALT.1, error).message)),
+            .map_err(|error| StoreError::Engine(unreadable(SALT.1, error).to_string())),
         Some(QueryResult::Failed(why)) => Err(StoreError::Engine(why)),
-        _ => Err(StoreError::Engine(unavailable().message)),
+        _ => Err(StoreError::Engine(unavailable().to_string())),
     }
 }
 

@@ -151,9 +151,8 @@ impl CatalogSync {
                 }
             }
             if begun.elapsed() >= DOMAIN_CHANGE_TIMEOUT {
-                let message =
-                    "the change was not confirmed in time; `stentor domain list` shows whether it was made";
-                return Err(ControlError::timed_out(message));
+                return Err(ControlError::timed_out("the change was not confirmed in time")
+                    .with_hint("`stentor domain list` shows whether it was made"));
             }
             sleep(DOMAIN_RETRY_DELAY).await;
         }
@@ -251,5 +250,5 @@ fn not_stored_error(hosts: &Hosts, domain: &str) -> ControlError {
         );
         return ControlError::refused(message);
     }
-    ControlError::not_found(format!("there is no domain {domain}; see `stentor domain list`"))
+    ControlError::not_found(format!("there is no domain {domain}")).with_hint("see `stentor domain list`")
 }

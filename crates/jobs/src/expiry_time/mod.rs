@@ -12,12 +12,13 @@ use parking_lot::Mutex;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_store::EXPIRY_TIME_RECORD;
 
-use crate::health::{AlertSubject, HealthCheck, HealthScope};
+use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
 use crate::limits::{CLOCK_LEAP_MAX, EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD, EXPIRY_TIME_SLEEP};
 use crate::{ControlError, ControlResult, JobContext};
 use clock::{ClockVerdict, ExpiryClock, ExpiryTimeRecord};
 
-const ADVICE: &str = "If the clock is wrong, set it. If it is right, run `stentor clock confirm`";
+const ADVICE: &str = "If the clock is wrong, set it. If it is right, confirm it.";
+const CONFIRM_COMMAND: &str = "stentor clock confirm";
 
 /// Reports a clock that is not set, or far from the time for expiry.
 pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
@@ -26,26 +27,28 @@ pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
         Box::pin(async move {
             // An operator who reads the warning may restart the server at once.
             context.save_clock_leap().await?;
-            let text = clock_problem(context.update_expiry_clock(|_, _| {}));
-            Ok(Vec::from_iter(text.map(|text| AlertSubject::Job.warning(text))))
+            Ok(Vec::from_iter(clock_alert(context.update_expiry_clock(|_, _| {}))))
         })
     },
 };
 
-fn clock_problem(clock: Option<ExpiryClock>) -> Option<String> {
+fn clock_alert(clock: Option<ExpiryClock>) -> Option<HealthAlert> {
     let Some(wall) = wall_clock() else {
-        return Some("The server's clock is not set. Set it, for example with NTP.".to_owned());
+        return Some(
+            AlertSubject::Job.warning("The server's clock is not set. Set it, for example with NTP."),
+        );
     };
     let clock = clock?;
     let [from, to] = [clock.time(), wall].map(JobContext::timestamp);
+    let alert = |text: String| AlertSubject::Job.warning(text).with_command(CONFIRM_COMMAND);
     if clock.verdict() == ClockVerdict::Leapt {
-        return Some(format!(
+        return Some(alert(format!(
             "The clock has leapt from {from} to {to}, so the expiry of files, messages and deleted accounts waits. \
              {ADVICE}"
-        ));
+        )));
     }
     let has_gone_back = clock.time().saturating_sub(wall) > CLOCK_LEAP_MAX.as_millis() as u64;
-    has_gone_back.then(|| format!("The clock has gone back from {from} to {to}. {ADVICE}"))
+    has_gone_back.then(|| alert(format!("The clock has gone back from {from} to {to}. {ADVICE}")))
 }
 
 /// Who else uses the store, which decides how often the record is read and written.
@@ -86,7 +89,10 @@ fn log_verdict(clock: &ExpiryClock) {
     match clock.verdict() {
         ClockVerdict::Plausible => tracing::info!("expiry follows the clock again"),
         ClockVerdict::Leapt => {
-            tracing::warn!(expected, "the clock has leapt forward, so expiry waits. {ADVICE}")
+            tracing::warn!(
+                expected,
+                "the clock has leapt forward, so expiry waits. {ADVICE} Use `{CONFIRM_COMMAND}`"
+            )
         }
         ClockVerdict::Behind => tracing::warn!(expected, "the clock has gone back; check that it is right"),
     }

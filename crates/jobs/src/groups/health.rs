@@ -20,7 +20,7 @@ fn checked_domains(context: &JobContext) -> Vec<String> {
 }
 
 fn is_large(_: &str, group: &GroupRecord) -> bool {
-    group.exists && !group.has_contacts()
+    group.exists && !group.is_dormant && !group.has_contacts()
 }
 
 async fn alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> {

@@ -9,8 +9,11 @@ mod history;
 mod names;
 mod store;
 mod transfer;
+mod updates;
 
-pub use directory::{DirectoryGroup, group_id};
+pub use directory::group_id;
+pub(crate) use directory::{DirectoryGroup, directory_groups};
 pub(crate) use health::HEALTH;
-pub use store::{check_name, source_conflict_error};
+pub use store::{check_name, group_address, source_conflict_error};
 pub use transfer::check_imported_group;
+pub use updates::poll_until;

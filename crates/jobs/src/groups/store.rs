@@ -6,16 +6,19 @@ use stentor_entity_core::groups::{
     self, GROUP_RECORDS, GroupChange, GroupChangeOutcome, GroupEdit, GroupRecord, MEMBERS_MAX,
     NewGroupMember, StoredGroup, is_room_free, room_queries,
 };
+use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 
 use crate::limits::{
     CONTROL_PAGE_ENTRIES_MAX, GROUP_ACCOUNT_READ_BATCH_SIZE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX,
 };
-use crate::{ControlError, ControlResult, JobContext};
+use crate::registry::read_store;
+use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
 
 /// The error for a group that does not exist.
 fn not_found(group: &BareJid) -> ControlError {
-    ControlError::not_found(format!("there is no group {group}; `stentor group list` shows the groups"))
+    ControlError::not_found(format!("there is no group {group}"))
+        .with_hint("`stentor group list` shows the groups")
 }
 
 fn unreadable(group: &BareJid) -> ControlError {
@@ -23,6 +26,11 @@ fn unreadable(group: &BareJid) -> ControlError {
         "the record of the group {group} cannot be read; run `stentor store check`, and restore a backup if the \
          record is damaged"
     ))
+}
+
+/// The address of the group with this id.
+pub fn group_address(id: &str, domain: &str) -> ControlResult<BareJid> {
+    BareJid::new(Some(id), domain).map_err(ControlError::unexpected)
 }
 
 /// Refuses a name of a group or a member that a roster cannot show.
@@ -95,6 +103,14 @@ impl JobContext {
             .ok_or_else(|| not_found(group))
     }
 
+    /// The records of a group. `None` if there is no such group.
+    pub async fn existing_group(&self, group: &BareJid) -> ControlResult<Option<StoredGroup>> {
+        match self.group(group).await {
+            Err(error) if error.kind == ControlErrorKind::NotFound => Ok(None),
+            stored => stored.map(Some),
+        }
+    }
+
     /// At most `limit` groups of a host, with ids that are greater than `after`.
     pub async fn groups(
         &self,
@@ -115,40 +131,7 @@ impl JobContext {
         is_wanted: impl Fn(&str, &GroupRecord) -> bool,
     ) -> ControlResult<Vec<(String, GroupRecord)>> {
         self.require_served(host)?;
-        let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
-        let mut found = Vec::new();
-        let mut after = after.map(Box::from);
-        while found.len() < limit {
-            let page_size = CONTROL_PAGE_ENTRIES_MAX;
-            let query = StoreQuery::Records {
-                collection: GROUP_RECORDS,
-                after: after.take(),
-                limit: page_size as u32,
-            };
-            let Some(QueryResult::Records(records)) = self.read(key.clone(), vec![query]).await?.pop() else {
-                break;
-            };
-            for record in &records {
-                match GroupRecord::parse(&record.value) {
-                    Some(group_record) if is_wanted(&record.key, &group_record) => {
-                        found.push((record.key.to_string(), group_record))
-                    }
-                    Some(_) => {}
-                    None => {
-                        tracing::error!(
-                            host,
-                            group = &*record.key,
-                            "the record of a group cannot be read; run `stentor store check`, and restore \
-                             a backup if the record is damaged"
-                        )
-                    }
-                }
-            }
-            let Some(last) = records.get(page_size - 1) else { break };
-            after = Some(last.key.clone());
-        }
-        found.truncate(limit);
-        Ok(found)
+        read_group_heads(&self.administration, host, after, limit, is_wanted).await
     }
 
     /// The address that a group's room has, or would have.
@@ -207,9 +190,8 @@ impl JobContext {
     ) -> ControlResult<Vec<NewGroupMember>> {
         self.require_served(group.domain())?;
         let missing = |account| {
-            ControlError::not_found(format!(
-                "there is no account {account}; nothing was changed; `stentor user create` creates it"
-            ))
+            ControlError::not_found(format!("there is no account {account}; nothing was changed"))
+                .with_hint("`stentor user create` creates it")
         };
         let members = self.resolve_members(group, accounts).await?.into_iter().zip(accounts);
         members.map(|(member, account)| member.ok_or_else(|| missing(account))).collect()
@@ -235,7 +217,7 @@ impl JobContext {
             return Err(ControlError::refused(message));
         }
         let reply = self.administration.request(groups::key(group), command).await;
-        match reply.as_ref().and_then(GroupChangeOutcome::from_reply).ok_or_else(ControlError::failed)? {
+        match reply.as_ref().and_then(GroupChangeOutcome::from_reply).ok_or_else(ControlError::no_response)? {
             GroupChangeOutcome::Stored(size) => Ok(size),
             GroupChangeOutcome::NotFound => Err(not_found(group)),
             GroupChangeOutcome::Exists => Err(ControlError::conflict(format!(
@@ -244,11 +226,54 @@ impl JobContext {
             GroupChangeOutcome::OtherSource => Err(source_conflict_error(group, is_directory)),
             GroupChangeOutcome::TooLarge => Err(too_large(group)),
             GroupChangeOutcome::HasEverybody => Err(ControlError::conflict(format!(
-                "the group {group} contains everybody, so nobody can be removed; `stentor group change \
-                 --no-everybody` ends that"
-            ))),
+                "the group {group} contains everybody, so nobody can be removed"
+            ))
+            .with_hint("`stentor group change --no-everybody` ends that")),
         }
     }
+}
+
+/// Implements [`JobContext::group_heads`], also for a login, which has no context.
+pub(super) async fn read_group_heads(
+    runtime_handle: &RuntimeHandle,
+    host: &str,
+    after: Option<&str>,
+    limit: usize,
+    is_wanted: impl Fn(&str, &GroupRecord) -> bool,
+) -> ControlResult<Vec<(String, GroupRecord)>> {
+    let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
+    let mut found = Vec::new();
+    let mut after = after.map(Box::from);
+    while found.len() < limit {
+        let page_size = CONTROL_PAGE_ENTRIES_MAX;
+        let query =
+            StoreQuery::Records { collection: GROUP_RECORDS, after: after.take(), limit: page_size as u32 };
+        let Some(QueryResult::Records(records)) =
+            read_store(runtime_handle, key.clone(), vec![query]).await?.pop()
+        else {
+            break;
+        };
+        for record in &records {
+            match GroupRecord::parse(&record.value) {
+                Some(group_record) if is_wanted(&record.key, &group_record) => {
+                    found.push((record.key.to_string(), group_record))
+                }
+                Some(_) => {}
+                None => {
+                    tracing::error!(
+                        host,
+                        group = &*record.key,
+                        "the record of a group cannot be read; run `stentor store check`, and restore \
+                         a backup if the record is damaged"
+                    )
+                }
+            }
+        }
+        let Some(last) = records.get(page_size - 1) else { break };
+        after = Some(last.key.clone());
+    }
+    found.truncate(limit);
+    Ok(found)
 }
 
 /// The error for a directory that meets a group that was made by hand, or the other way round.

@@ -1,6 +1,8 @@
 //! The accounts of a provider's users. Each change is idempotent, and is on disk when the call returns.
 
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
+use std::future::ready;
+
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatChange, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{
     CREDENTIALS, CreationRecord, DISABLED, DisabledBy, DisabledRecord, EXTERNAL, ExternalIdentity,
     PASSWORD_WAS_RESET, collection, is_issued_before_removal, is_name_reserved, is_new_password,
@@ -114,7 +116,9 @@ impl ProviderRegistry {
             [removed @ QueryResult::Record(_)] => {
                 let host = self.administration.hosts().get(jid.domain()).cloned();
                 let expiry_time = self.administration.hosts().expiry_time(JobContext::now());
-                Ok(is_name_reserved(Some(removed), host.as_deref(), expiry_time))
+                let was_removed = matches!(removed, QueryResult::Record(Some(_)));
+                Ok(is_name_reserved(Some(removed), host.as_deref(), expiry_time)
+                    || was_removed && crate::cleanups::is_being_erased(&self.administration, jid).await?)
             }
             _ => Err(no_response_error()),
         }
@@ -161,7 +165,17 @@ impl ProviderRegistry {
     /// # Errors
     /// The store did not respond, or the account is being imported.
     pub async fn admit(&self, jid: &BareJid, identity: &ProviderIdentity) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, None, false).await
+        self.admit_newcomer(jid, identity, ready(Ok(false))).await
+    }
+
+    /// Admits a person as [`Self::admit`] does. `is_restricted` is awaited only if the account has to be created.
+    pub(super) async fn admit_newcomer(
+        &self,
+        jid: &BareJid,
+        identity: &ProviderIdentity,
+        is_restricted: impl Future<Output = ControlResult<bool>>,
+    ) -> ControlResult<AdmissionOutcome> {
+        self.admit_with(jid, identity, None, false, is_restricted).await
     }
 
     /// Admits a person as `admit` does, and replaces the id that the account has with this person's.
@@ -173,7 +187,7 @@ impl ProviderRegistry {
         jid: &BareJid,
         identity: &ProviderIdentity,
     ) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, None, true).await
+        self.admit_with(jid, identity, None, true, ready(Ok(false))).await
     }
 
     /// Admits a person as [`Self::admit`] does, and records that the person has just shown a signed token.
@@ -184,7 +198,7 @@ impl ProviderRegistry {
         identity: &ProviderIdentity,
         expiry_cutoff: u64,
     ) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, Some(expiry_cutoff), false).await
+        self.admit_with(jid, identity, Some(expiry_cutoff), false, ready(Ok(false))).await
     }
 
     /// Only a login with a signed token has an `expiry_cutoff`.
@@ -194,6 +208,7 @@ impl ProviderRegistry {
         identity: &ProviderIdentity,
         expiry_cutoff: Option<u64>,
         relinks: bool,
+        is_restricted: impl Future<Output = ControlResult<bool>>,
     ) -> ControlResult<AdmissionOutcome> {
         let is_bad = |text: &String| {
             text.len() > crate::limits::EXTERNAL_ID_BYTES_MAX || text.contains(char::is_control)
@@ -220,6 +235,9 @@ impl ProviderRegistry {
                         issuer: issuer(),
                         is_confirmed,
                         is_by_operator: false,
+                        is_restricted: is_restricted.await?
+                            && self.administration.level().allows(FormatChange::KeptRestrictions),
+                        is_successor: false,
                         password_changed: password_changed.clone(),
                     },
                 )
@@ -272,6 +290,8 @@ impl ProviderRegistry {
                     issuer: None,
                     is_confirmed: false,
                     is_by_operator: true,
+                    is_restricted: false,
+                    is_successor: self.is_reserved(jid).await?,
                     password_changed: None,
                 },
             )

@@ -8,8 +8,9 @@ use stentor_logins::{
     ProviderLoginError, ProviderUnavailableError, ProviderUserStatus,
 };
 use stentor_runtime::LogThrottle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::ldap::NewcomerListing;
 use crate::limits::PROVIDER_REQUESTS_MAX;
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
@@ -29,6 +30,8 @@ pub struct LimitedProvider {
     outage_log: Mutex<LogThrottle>,
     /// The reason why the last call got no response. `None` if it got one.
     last_failure: Mutex<Option<String>>,
+    /// It is locked during a listing, so that first logins cause only one at a time.
+    pub(super) newcomer_listing: tokio::sync::Mutex<Option<NewcomerListing>>,
 }
 
 impl LimitedProvider {
@@ -47,6 +50,7 @@ impl LimitedProvider {
             queue_permits: Semaphore::new(PROVIDER_REQUESTS_MAX),
             outage_log: Mutex::default(),
             last_failure: Mutex::default(),
+            newcomer_listing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -107,13 +111,17 @@ impl LimitedProvider {
         self.last_failure.lock().clone()
     }
 
-    async fn with_limits<T>(&self, call: impl Future<Output = T>) -> Result<T, ProviderUnavailableError> {
-        let full = |_| {
+    /// Takes a place among the calls that are in flight or queued.
+    pub(super) fn enter_queue(&self) -> Result<SemaphorePermit<'_>, ProviderUnavailableError> {
+        self.queue_permits.try_acquire().map_err(|_| {
             ProviderUnavailableError(format!(
                 "{PROVIDER_REQUESTS_MAX} logins are already waiting for the provider"
             ))
-        };
-        let _queue_permit = self.queue_permits.try_acquire().map_err(full)?;
+        })
+    }
+
+    async fn with_limits<T>(&self, call: impl Future<Output = T>) -> Result<T, ProviderUnavailableError> {
+        let _queue_permit = self.enter_queue()?;
         let response = tokio::time::timeout(self.timeout, async {
             let _call = self.call_permits.acquire().await;
             call.await

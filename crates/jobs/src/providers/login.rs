@@ -112,7 +112,7 @@ impl ProviderRegistry {
             }
         };
         self.record_outcome(ProviderOutcome::Denied);
-        // The per-address limits on failed logins also limit these log lines.
+        // The per-address limits bound these log lines, unless the client has genuine credentials.
         let account = login.account.as_ref().map_or(login.domain.as_str(), BareJid::as_str);
         tracing::info!(account, reason, "refused a login that needs a login provider");
         Err(failure)
@@ -129,9 +129,13 @@ impl ProviderRegistry {
             LoginProvider::Jwt(jwt) => {
                 self.admit_confirmed(&account, &person, token_expiry_cutoff(jwt)).await
             }
-            _ => self.admit(&account, &person).await,
+            LoginProvider::Ldap(ldap) => {
+                let is_restricted = Box::pin(self.is_restricted_newcomer(provider, ldap, &account));
+                self.admit_newcomer(&account, &person, is_restricted).await
+            }
+            LoginProvider::Http(_) => self.admit(&account, &person).await,
         };
-        let admission = admission.map_err(|error| ProviderUnavailableError(error.message))?;
+        let admission = admission.map_err(|error| ProviderUnavailableError(error.to_string()))?;
         let hosts = self.administration.hosts();
         let has_scripts = ScriptHook::NAMED.iter().any(|(_, hook)| hosts.has_hook(*hook, account.domain()));
         if has_scripts
@@ -143,7 +147,7 @@ impl ProviderRegistry {
                 .administration
                 .request(key.clone(), EntityCommand::Request(LoginClaims { json }.to_iq()))
                 .await;
-            check_reply(&key, reply).map_err(|error| ProviderUnavailableError(error.message))?;
+            check_reply(&key, reply).map_err(|error| ProviderUnavailableError(error.to_string()))?;
         }
         Ok((account, admission))
     }
@@ -170,7 +174,7 @@ impl ProviderRegistry {
                  the clocks of this server and the issuer"
                     .to_owned(),
             )),
-            Err(error) => Err(ProviderUnavailableError(error.message).into()),
+            Err(error) => Err(ProviderUnavailableError(error.to_string()).into()),
         }
     }
 

@@ -107,7 +107,7 @@ impl ProviderRegistry {
             if self.has_sessions(&jid).await { self.expire_sessions(&jid, before).await } else { Ok(()) }
         };
         let results = stream::iter(accounts).map(expire).buffer_unordered(CONCURRENT_RECHECKS_MAX);
-        results.fold(Ok(()), |all, one| async { all.and(one) }).await.map_err(|error| error.message)
+        results.fold(Ok(()), |all, one| async { all.and(one) }).await.map_err(|error| error.to_string())
     }
 
     /// Queries the status of each account that has a session. Half of the call permits stay free for logins.
@@ -140,8 +140,8 @@ impl ProviderRegistry {
                 Ok(ProviderUserStatus::Enabled(person)) => {
                     has_enabled = true;
                     // This notices a name that has passed to another person.
-                    result =
-                        result.and(self.admit(&jid, &person).await.map(drop).map_err(|error| error.message));
+                    result = result
+                        .and(self.admit(&jid, &person).await.map(drop).map_err(|error| error.to_string()));
                 }
                 Ok(ProviderUserStatus::Disabled(reason)) => disabled.push((jid, reason)),
                 Ok(ProviderUserStatus::Unknown) => {}
@@ -157,7 +157,7 @@ impl ProviderRegistry {
             ));
         }
         for (jid, reason) in disabled {
-            result = result.and(self.suspend(&jid, &reason).await.map_err(|error| error.message));
+            result = result.and(self.suspend(&jid, &reason).await.map_err(|error| error.to_string()));
         }
         result
     }
@@ -187,7 +187,7 @@ impl Job for RecheckJob {
 
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         let provider = self.owner.name();
-        let reason = &error.message;
+        let reason = error.to_string();
         tracing::warn!(
             provider,
             reason,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stentor_engine::{CommandReply, EntityKey};
+use stentor_engine::{CommandReply, EntityKey, FormatChange};
 use stentor_entity_core::scripts::QUEUE_PREFIX;
 use stentor_entity_core::webhooks::backlog::{QueueHead, WebhookBatch, WebhookQueueRequest};
 use stentor_entity_core::webhooks::queue_key;
@@ -124,13 +124,17 @@ impl WebhookWorker {
         self.retry_batch_size = Some(batch.entries.max(1));
         self.send_request(WebhookQueueRequest::Fail(reason.clone())).await;
         let pause = pause(self.failures, getrandom::u32().unwrap_or_default());
-        self.backoff = Some((pause.max(retry_after.unwrap_or_default()), reloads));
+        let pause = pause.max(retry_after.unwrap_or_default());
+        if self.records_progress() {
+            self.send_request(WebhookQueueRequest::RetryIn(pause.as_millis() as u64)).await;
+        }
+        self.backoff = Some((pause, reloads));
         Some(Err(reason))
     }
 
     async fn settle(&mut self, head: &QueueHead, batch: &WebhookBatch) -> Option<()> {
         let metrics = &self.webhooks.metrics;
-        let (_, serial) = batch.last;
+        let (id, serial) = batch.last;
         if metrics.record_delivered(&self.name, batch.events.len() as u64) {
             tracing::info!(target: LOG_TARGET, webhook = self.name, "event delivery has recovered");
         }
@@ -139,7 +143,16 @@ impl WebhookWorker {
         }
         self.failures = 0;
         self.retry_batch_size = None;
-        (self.send_request(batch.settle_request()).await? == CommandReply::Done).then_some(())
+        let request = if batch.dropped > 0 && self.records_progress() {
+            WebhookQueueRequest::SettleWithDrops(id, serial, batch.dropped)
+        } else {
+            batch.settle_request()
+        };
+        (self.send_request(request).await? == CommandReply::Done).then_some(())
+    }
+
+    fn records_progress(&self) -> bool {
+        self.webhooks.administration.level().allows(FormatChange::WebhookProgress)
     }
 
     /// Reads the head of the queue, and records it in the metrics.

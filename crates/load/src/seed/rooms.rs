@@ -10,6 +10,8 @@ use super::backup::{SeedBackupWriter, SeedMessage, SeedOwner, hex, random};
 const WRITERS: u32 = 5;
 /// The first format level at which accounts know the rooms in which they have written.
 pub(super) const AUTHORS_LEVEL: u32 = 7;
+/// The first format level at which an export also waits for a search of imported data.
+const FORMER_USERS_LEVEL: u32 = 8;
 const LISTING: &str = r#"{"is_public":true,"is_open":true}"#;
 /// The directory also lists rooms by their number of occupants, which it counts down from this.
 const EMPTY_RANK: u32 = 99_999;
@@ -63,7 +65,12 @@ pub(super) fn write_authors_record(
         return Ok(());
     }
     let record = format!(r#"{{"v":1,"hosts":["{}"]}}"#, plan.options.domain);
-    backup.write_record(SeedOwner('s', "+admin@stentor.invalid"), "registry", "authors", &record)
+    let registry = SeedOwner('s', "+admin@stentor.invalid");
+    backup.write_record(registry, "registry", "authors", &record)?;
+    if plan.options.format_level >= FORMER_USERS_LEVEL {
+        backup.write_record(registry, "registry", "former-users", &record)?;
+    }
+    Ok(())
 }
 
 pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {

@@ -63,7 +63,8 @@ impl JwtKey {
     }
 }
 
-/// The keys for signatures in a JWK, or in a set of them (RFC 7517).
+/// The keys for signatures in a JWK, or in a set of them (RFC 7517). Firebase publishes an object with a certificate
+/// for each key id instead.
 pub(super) fn parse_json(text: &[u8]) -> Result<Vec<JwtKey>, String> {
     let json: Value = serde_json::from_slice(text).map_err(|_| "is not valid JSON")?;
     let all = json.get("keys").and_then(Value::as_array).map_or(std::slice::from_ref(&json), Vec::as_slice);
@@ -71,7 +72,11 @@ pub(super) fn parse_json(text: &[u8]) -> Result<Vec<JwtKey>, String> {
         Some(_) => "is an OpenID discovery document; use the URL in its jwks_uri instead",
         None => "has no signing key",
     };
-    check_count(all.iter().filter_map(JwtKey::from_jwk).collect(), none)
+    let certificates = json.as_object().into_iter().flatten().filter_map(|(id, pem)| {
+        let key = parse_pem(pem.as_str()?.as_bytes()).ok()?.into_iter().next()?;
+        Some(JwtKey { id: Some(id.clone()), ..key })
+    });
+    check_count(all.iter().filter_map(JwtKey::from_jwk).chain(certificates).collect(), none)
 }
 
 /// All public keys and certificates, except the issuers that follow a certificate.

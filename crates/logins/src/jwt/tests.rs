@@ -260,6 +260,22 @@ async fn all_keys_in_pem_count_except_issuers() {
     assert!(read(&format!("{text}-----BEGIN PUBLIC KEY-----\nAA")).unwrap_err().contains("block 5"));
 }
 
+/// Firebase signs with RS256, and publishes a certificate for each of its current key ids.
+#[tokio::test]
+async fn certificates_of_firebase_are_keys_with_ids() {
+    let [a1, b2] = [(); 2].map(|()| rcgen::KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap());
+    let certificate =
+        |key: &rcgen::KeyPair| rcgen::CertificateParams::default().self_signed(key).unwrap().pem();
+    let service = MockService::start();
+    service.respond_always(200, &json!({ "a1": certificate(&a1), "b2": certificate(&b2) }).to_string());
+    let jwt = build(JwtSettings { jwks_url: Some(service.url.clone()), ..strict() }).unwrap();
+    for (id, key, expected) in [("a1", &a1, "yes"), ("b2", &b2, "yes"), ("b2", &a1, "no"), ("c3", &a1, "no")]
+    {
+        let sign = |message: &[u8]| rcgen::SigningKey::sign(key, message).unwrap();
+        check(&jwt, &token(&json!({ "alg": "RS256", "kid": id }), &json!({}), sign), expected).await;
+    }
+}
+
 #[tokio::test]
 async fn keys_are_read_as_people_paste_them() {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();

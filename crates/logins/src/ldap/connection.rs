@@ -144,13 +144,9 @@ impl LdapConnection {
         Ok(left < ENTRIES_MAX || result.rc == LIMIT_EXCEEDED)
     }
 
-    /// The entry with this DN. `None` if this server does not have it.
-    pub(super) async fn read(
-        &mut self,
-        dn: &str,
-        attributes: &[&str],
-    ) -> Result<Option<LdapEntry>, LdapCallError> {
-        let search = LdapSearch { base: dn, filter: "(objectClass=*)", attributes };
+    /// The entry whose DN is the search's base. `None` if this server does not have it, or the filter does not match it.
+    pub(super) async fn read(&mut self, search: LdapSearch<'_>) -> Result<Option<LdapEntry>, LdapCallError> {
+        let dn = search.base;
         let mut found = None;
         let result = self
             .page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry))

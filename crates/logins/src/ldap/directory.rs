@@ -1,5 +1,6 @@
 //! A directory: its servers, and the requests that any of them can serve.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,9 +10,10 @@ use stentor_files::SecretLine;
 use tokio::time::timeout;
 
 use super::connection::{LdapCallError, LdapConnection, LdapSearch, NO_ATTRIBUTES};
+use super::deleted_users;
 use super::groups::{self, LdapGroup};
 use super::results::{SUCCESS, describe, is_login_rejection};
-use super::schema::LdapSchema;
+use super::schema::{ACCOUNT_CONTROL, LdapSchema};
 use super::server::{LdapServer, SearchAccount};
 use super::settings::LdapSettings;
 use super::users::{LdapUserStatus, LdapUsers};
@@ -167,6 +169,28 @@ impl LdapProvider {
         }
         Err(ProviderUnavailableError(failures.join("; ")))
     }
+
+    /// The `localparts` that the server of this listing shows nowhere, also outside the base and the users' filter.
+    ///
+    /// # Errors
+    /// That server has not given a whole result.
+    pub async fn deleted_users(
+        &self,
+        domain: &str,
+        listing: &LdapListing,
+        localparts: &[&str],
+    ) -> Result<BTreeSet<String>, ProviderUnavailableError> {
+        let failed = |why: String| ProviderUnavailableError(format!("{}: {why}", listing.server));
+        let server = self.servers.iter().find(|server| server.url.to_string() == listing.server);
+        let server = server.ok_or_else(|| failed("it is not configured".to_owned()))?;
+        let schema = self.settings.schema.for_domain(domain);
+        let search = async {
+            let mut connection =
+                with_timeout(self.timeout, server.connect(&mut LoginTrace::default())).await?;
+            deleted_users::find(&mut connection, &schema, localparts).await
+        };
+        search.await.map_err(|failure| failed(failure.to_string()))
+    }
 }
 
 impl fmt::Debug for LdapProvider {
@@ -199,7 +223,8 @@ async fn check_at_server(
     login_trace: &mut LoginTrace,
 ) -> Result<Result<ProviderIdentity, ProviderLoginError>, LdapCallError> {
     let mut connection = server.acquire(login_trace).await?;
-    let status = LdapUsers::find(&mut connection, schema, Some(user)).await?.by_name.remove(user);
+    let mut found = LdapUsers::find(&mut connection, schema, Some(user)).await?;
+    let status = found.by_name.remove(user);
     login_trace.record(format_args!(
         "searched below {} for {}",
         schema.base,
@@ -222,6 +247,11 @@ async fn check_at_server(
         Some(LdapUserStatus::Ambiguous(why)) => Err(ProviderUnavailableError(why).into()),
         Some(LdapUserStatus::Enabled { identity, dn, .. }) => {
             login_trace.record(format_args!("found {dn}"));
+            if found.unconfirmed.contains(user) {
+                login_trace.record(format_args!(
+                    "bind_dn cannot read its {ACCOUNT_CONTROL}, so a sync does not notice if it is disabled"
+                ));
+            }
             Ok((identity, dn))
         }
     };

@@ -8,6 +8,7 @@ use super::connection::{LdapCallError, LdapConnection, LdapSearch, SearchSize};
 use super::dn::normalised;
 use super::entry::LdapEntry;
 use super::limits::{LOOKUPS_MAX, PAGES_MAX};
+use super::primary_group::PrimaryGroupKey;
 use super::schema::LdapSchema;
 use super::users::{LdapUserStatus, LdapUsers, entry_id};
 
@@ -36,7 +37,7 @@ struct DirectGroupMembers<'a> {
 struct LdapUserIndex<'a> {
     users: &'a LdapUsers,
     by_dn: HashMap<String, &'a str>,
-    by_primary_group: HashMap<u32, Vec<&'a str>>,
+    by_primary_group: HashMap<PrimaryGroupKey, Vec<&'a str>>,
 }
 
 /// The groups that the schema selects.
@@ -45,12 +46,10 @@ pub(super) async fn list(
     schema: &LdapSchema,
     users: &LdapUsers,
 ) -> Result<Vec<LdapGroup>, LdapCallError> {
-    let attributes = &[
-        &*schema.group_name_attribute,
-        &schema.member_attribute,
-        schema.primary_group().1,
-        &schema.id_attribute,
-    ];
+    let mut attributes = vec![&*schema.group_name_attribute, &schema.member_attribute, &schema.id_attribute];
+    attributes.extend(PrimaryGroupKey::group_attributes(schema.preset));
+    let attributes = &attributes[..];
+    let nested_filter = schema.nested_group_filter();
     let search = LdapSearch { base: &schema.group_base, filter: &schema.group_filter, attributes };
     let mut unread = Vec::new();
     connection.search(search, SearchSize::Many, |entry| unread.push(entry)).await?;
@@ -75,9 +74,8 @@ pub(super) async fn list(
                         "groups have more than {LOOKUPS_MAX} members that are not users"
                     )));
                 }
-                unread.extend(
-                    connection.read(without_uid(&value), attributes).await?.map(|entry| (other, entry)),
-                );
+                let nested = LdapSearch { base: without_uid(&value), filter: &nested_filter, attributes };
+                unread.extend(connection.read(nested).await?.map(|entry| (other, entry)));
             }
         }
         groups.insert(dn, members);
@@ -100,7 +98,11 @@ async fn member_values(
     for _ in 0..PAGES_MAX {
         values.extend(entry.texts(attribute).map(str::to_owned));
         let Some(next) = entry.next_range(attribute) else { return Ok(values) };
-        match connection.read(&dn, &[&format!("{attribute};range={next}-*")]).await? {
+        let range = format!("{attribute};range={next}-*");
+        match connection
+            .read(LdapSearch { base: &dn, filter: "(objectClass=*)", attributes: &[&range] })
+            .await?
+        {
             Some(more) if more.next_range(attribute).is_none_or(|after| after > next) => entry = more,
             _ => break,
         }
@@ -125,8 +127,8 @@ impl<'a> LdapUserIndex<'a> {
             // A user with several names is listed in groups under the first.
             let Some(dn) = normalised(dn).filter(|dn| !index.by_dn.contains_key(dn)) else { continue };
             index.by_dn.insert(dn, name);
-            if let Some(number) = primary_group {
-                index.by_primary_group.entry(*number).or_default().push(name);
+            if let Some(key) = primary_group {
+                index.by_primary_group.entry(key.clone()).or_default().push(name);
             }
             tokio::task::consume_budget().await;
         }
@@ -134,15 +136,8 @@ impl<'a> LdapUserIndex<'a> {
     }
 
     fn with_primary_group(&self, schema: &LdapSchema, group: &LdapEntry) -> Vec<&'a str> {
-        let attribute = schema.primary_group().1;
-        let number = match attribute {
-            // A SID ends with the number.
-            "objectSid" => {
-                group.values(attribute).find_map(<[u8]>::last_chunk).map(|end| u32::from_le_bytes(*end))
-            }
-            _ => group.texts(attribute).find_map(|number| number.parse().ok()),
-        };
-        number.and_then(|number| self.by_primary_group.get(&number)).cloned().unwrap_or_default()
+        let key = PrimaryGroupKey::of_group(schema.preset, group);
+        key.and_then(|key| self.by_primary_group.get(&key)).cloned().unwrap_or_default()
     }
 
     /// Adds a member that is named by a DN or by a localpart. Returns the normalised DN if it is not a person's.

@@ -31,6 +31,9 @@ pub(super) const PAGES_MAX: usize = 100_000;
 /// The entries that may match one login name. More than one can, because directories compare names loosely.
 pub(super) const MATCHES_MAX: usize = 100;
 
+/// The names in one filter. Their entries stay below OpenLDAP's default size limit of 500.
+pub(super) const FILTER_NAMES_MAX: usize = 100;
+
 /// The members that are looked up one by one in a listing, because they may be nested groups.
 pub(super) const LOOKUPS_MAX: usize = 200_000;
 

@@ -9,6 +9,12 @@ const NOW: &str = "{now}";
 /// The seconds from 1601, where that count begins, to 1970.
 const SECONDS_BEFORE_1970: u64 = 11_644_473_600;
 
+/// The attribute in which Active Directory marks a disabled account. Each of its users has one.
+pub const ACCOUNT_CONTROL: &str = "userAccountControl";
+/// The standard classes of groups.
+const GROUP_CLASSES: &str = "(objectClass=group)(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)\
+    (objectClass=groupOfEntries)(objectClass=groupOfMembers)(objectClass=posixGroup)";
+
 /// A usual kind of directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LdapPreset {
@@ -105,8 +111,13 @@ impl LdapSchema {
 
     /// The filter for the person with this localpart, or for all people.
     pub(super) fn users_filter(&self, localpart: Option<&str>) -> String {
+        format!("(&{}{})", self.user_filter, self.name_filter(localpart))
+    }
+
+    /// The filter for all entries with this localpart, or with any.
+    pub(super) fn name_filter(&self, localpart: Option<&str>) -> String {
         let name = localpart.map_or("*".into(), ldap_escape);
-        format!("(&{}({}={name}{}))", self.user_filter, self.name_attribute, ldap_escape(&self.name_suffix))
+        format!("({}={name}{})", self.name_attribute, ldap_escape(&self.name_suffix))
     }
 
     /// The filter for the disabled user with this localpart, or for all disabled users. They need a separate search,
@@ -116,14 +127,17 @@ impl LdapSchema {
             .then(|| format!("(&{}{})", self.users_filter(localpart), self.disabled_filter))
     }
 
-    /// The attribute of a person that names the primary group, and the attribute of a group with that number. Such a
-    /// group does not list the person as a member.
-    pub(super) fn primary_group(&self) -> (&'static str, &'static str) {
-        match self.preset {
-            LdapPreset::ActiveDirectory => ("primaryGroupID", "objectSid"),
-            LdapPreset::GroupOfNames => ("", ""),
-            LdapPreset::PosixGroup => ("gidNumber", "gidNumber"),
-        }
+    /// True if the filters need [`ACCOUNT_CONTROL`] to find out who is disabled.
+    pub(super) fn uses_account_control(&self) -> bool {
+        let attribute = ACCOUNT_CONTROL.to_lowercase();
+        [&self.user_filter, &self.disabled_filter]
+            .iter()
+            .any(|filter| filter.to_lowercase().contains(&attribute))
+    }
+
+    /// The filter for a member that is itself a group. `group_filter` alone can match people too.
+    pub(super) fn nested_group_filter(&self) -> String {
+        format!("(|{GROUP_CLASSES}(&{}({}=*)))", self.group_filter, self.member_attribute)
     }
 }
 
@@ -182,6 +196,7 @@ mod tests {
             let schema = LdapSchema::from_preset(preset).for_domain("example.org");
             let disabled = schema.disabled_users_filter(None).unwrap();
             assert!(is_filter(&disabled) && !disabled.contains('{') && is_filter(&schema.group_filter));
+            assert!(is_filter(&schema.nested_group_filter()));
         }
     }
 

@@ -20,7 +20,7 @@ pub struct LdapSettings {
     pub schema: LdapSchema,
     /// True if each group gets a room.
     pub group_rooms: bool,
-    /// The percentage of the enabled accounts that one sync round may disable.
+    /// The percentage of the enabled accounts, or of the groups, that one sync round may find missing.
     pub disable_percent_max: u64,
 }
 

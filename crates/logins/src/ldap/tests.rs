@@ -1,6 +1,7 @@
-//! Responses that OpenLDAP and Samba never give, from a scripted server.
+//! Responses that OpenLDAP and Samba never give, from a scripted server. Like those, it sends only the attributes that a
+//! search has asked for.
 
-use ldap3::asn1::parse_tag;
+use ldap3::asn1::{StructureTag, parse_tag};
 use std::assert_matches;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -42,6 +43,40 @@ fn found(entries: &[Vec<u8>]) -> ScriptedResponse {
     [entries, &[result(0x65, 0)]].concat()
 }
 
+/// The attributes that a request asks for, in lower case and without their options. `None` if it is no search.
+fn requested_attributes(request: &[u8]) -> Option<Vec<String>> {
+    let operation = parse_tag(request).ok()?.1.expect_constructed()?.into_iter().nth(1)?;
+    operation
+        .expect_constructed()?
+        .into_iter()
+        .nth(7)?
+        .expect_constructed()?
+        .into_iter()
+        .map(bare_name)
+        .collect()
+}
+
+fn bare_name(name: StructureTag) -> Option<String> {
+    Some(String::from_utf8(name.expect_primitive()?).ok()?.split(';').next()?.to_lowercase())
+}
+
+/// An entry with only these attributes. `None` if the operation is no valid entry.
+fn with_attributes(operation: &[u8], requested: &[String]) -> Option<Vec<u8>> {
+    if operation.first() != Some(&0x64) {
+        return None;
+    }
+    let [dn, attributes] = <[_; 2]>::try_from(parse_tag(operation).ok()?.1.expect_constructed()?).ok()?;
+    let mut kept = Vec::new();
+    for attribute in attributes.expect_constructed()? {
+        let [name, values] = <[_; 2]>::try_from(attribute.expect_constructed()?).ok()?;
+        if requested.contains(&bare_name(name.clone())?) {
+            let value = values.expect_constructed()?.pop()?.expect_primitive()?;
+            kept.extend(tag(0x30, &[tag(4, &name.expect_primitive()?), tag(0x31, &tag(4, &value))].concat()));
+        }
+    }
+    Some(tag(0x64, &[tag(4, &dn.expect_primitive()?), tag(0x30, &kept)].concat()))
+}
+
 /// Starts a scripted server, which closes the connection after its last response. Its task returns the requests.
 async fn scripted(responses: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -58,8 +93,11 @@ async fn scripted(responses: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle
                 request.push(socket.read_u8().await.unwrap());
             }
             requests += &String::from_utf8_lossy(&request);
-            let messages =
-                response.into_iter().flat_map(|operation| tag(0x30, &[tag(2, &[id]), operation].concat()));
+            let requested = requested_attributes(&request).unwrap_or_default();
+            let messages = response.into_iter().flat_map(|operation| {
+                let operation = with_attributes(&operation, &requested).unwrap_or(operation);
+                tag(0x30, &[tag(2, &[id]), operation].concat())
+            });
             socket.write_all(&messages.collect::<Vec<_>>()).await.unwrap();
         }
         requests

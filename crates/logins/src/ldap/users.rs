@@ -1,13 +1,14 @@
 //! Finds people, and turns their entries into localparts. A login and a listing do that alike, so they never disagree.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use stentor_xmpp::prepare_localpart;
 
 use super::connection::{LdapCallError, LdapConnection, LdapSearch, NO_ATTRIBUTES, SearchSize};
 use super::entry::LdapEntry;
-use super::schema::LdapSchema;
+use super::primary_group::PrimaryGroupKey;
+use super::schema::{ACCOUNT_CONTROL, LdapSchema};
 use crate::ProviderIdentity;
 
 /// The time of the last change of a password, by OpenLDAP's password policy and by Active Directory.
@@ -22,15 +23,15 @@ pub enum LdapUserStatus {
         identity: ProviderIdentity,
         /// The DN of the entry.
         dn: String,
-        /// The number of the person's primary group.
-        primary_group: Option<u32>,
+        /// The person's primary group.
+        primary_group: Option<PrimaryGroupKey>,
     },
     /// Only entries that are disabled.
     Disabled {
         /// The DN of the first of them.
         dn: String,
-        /// The number of its primary group.
-        primary_group: Option<u32>,
+        /// Its primary group.
+        primary_group: Option<PrimaryGroupKey>,
     },
     /// It is not clear who has the name, for this reason. Nobody logs in with it, and its account stays as it is.
     Ambiguous(String),
@@ -43,6 +44,9 @@ pub struct LdapUsers {
     pub by_name: BTreeMap<String, LdapUserStatus>,
     /// A line for each name that is no valid localpart.
     pub invalid: Vec<String>,
+    /// The localparts that count as enabled only because their [`ACCOUNT_CONTROL`] cannot be read. A bind still shows
+    /// whether they are.
+    pub unconfirmed: BTreeSet<String>,
 }
 
 impl LdapUsers {
@@ -59,17 +63,14 @@ impl LdapUsers {
             let search = LdapSearch { base, filter, attributes: NO_ATTRIBUTES };
             connection.search(search, size, |entry| disabled.extend([entry.dn])).await?;
         }
-        let (primary_group, _) = schema.primary_group();
-        let attributes = &[
-            &*schema.name_attribute,
-            &schema.id_attribute,
-            &schema.display_name_attribute,
-            "cn",
-            primary_group,
-            PASSWORD_CHANGED[0],
-            PASSWORD_CHANGED[1],
-        ];
-        let search = LdapSearch { base, filter: &schema.users_filter(localpart), attributes };
+        let mut attributes =
+            vec![&*schema.name_attribute, &schema.id_attribute, &schema.display_name_attribute, "cn"];
+        attributes.extend(PASSWORD_CHANGED);
+        attributes.extend(PrimaryGroupKey::person_attributes(schema.preset));
+        if schema.uses_account_control() {
+            attributes.push(ACCOUNT_CONTROL);
+        }
+        let search = LdapSearch { base, filter: &schema.users_filter(localpart), attributes: &attributes };
         let mut people = Self::default();
         connection
             .search(search, size, |entry| people.add(schema, &entry, disabled.contains(&entry.dn)))
@@ -86,10 +87,15 @@ impl LdapUsers {
         for name in entry.texts(attribute).filter_map(|value| without_suffix(value, &schema.name_suffix)) {
             match prepare_localpart(name) {
                 Ok(user) if is_disabled => {
-                    let primary_group = primary_group(schema, entry);
+                    let primary_group = PrimaryGroupKey::of_person(schema.preset, entry);
                     self.insert(&user, LdapUserStatus::Disabled { dn: entry.dn.clone(), primary_group })
                 }
-                Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
+                Ok(user) => {
+                    if is_state_hidden(schema, entry) {
+                        self.unconfirmed.insert(user.to_string());
+                    }
+                    self.insert(&user, enabled(schema, entry, &user));
+                }
                 Err(_) if is_disabled => {}
                 Err(_) => self.invalid.push(format!("{}: {name:?} is not a valid account name", entry.dn)),
             }
@@ -127,8 +133,9 @@ fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
     (end.to_lowercase() == suffix.to_lowercase()).then_some(name)
 }
 
-fn primary_group(schema: &LdapSchema, entry: &LdapEntry) -> Option<u32> {
-    entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok())
+/// True if the directory hides whether this person is disabled. A filter on a hidden attribute matches nobody.
+fn is_state_hidden(schema: &LdapSchema, entry: &LdapEntry) -> bool {
+    entry.values(ACCOUNT_CONTROL).next().is_none() && schema.uses_account_control()
 }
 
 fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus {
@@ -140,7 +147,11 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
     }
     let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
     let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
-    let password_changed = Some(changed.unwrap_or_default().to_owned());
+    // The same permission hides the time. Once it is granted, that must not look like a new password.
+    let password_changed = match changed {
+        None if is_state_hidden(schema, entry) => None,
+        changed => Some(changed.unwrap_or_default().to_owned()),
+    };
     LdapUserStatus::Enabled {
         identity: ProviderIdentity {
             user: user.to_owned(),
@@ -152,7 +163,7 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
             issued_at: None,
         },
         dn,
-        primary_group: primary_group(schema, entry),
+        primary_group: PrimaryGroupKey::of_person(schema.preset, entry),
     }
 }
 
@@ -227,6 +238,22 @@ mod tests {
             let entry = LdapEntry::with_values("cn=a", &[("entryUUID", b"1"), (attribute, time.as_bytes())]);
             let status = enabled(&LdapSchema::from_preset(LdapPreset::GroupOfNames), &entry, "a");
             assert_matches!(status, LdapUserStatus::Enabled { identity, .. } if identity.password_changed.as_deref() == Some(time));
+        }
+    }
+
+    #[test]
+    fn user_without_readable_account_control_is_unconfirmed() {
+        let preset = LdapSchema::from_preset(LdapPreset::ActiveDirectory);
+        let without_filter = LdapSchema { disabled_filter: String::new(), ..preset.clone() };
+        for (schema, attribute, expected) in
+            [(&preset, ACCOUNT_CONTROL, false), (&preset, "other", true), (&without_filter, "other", false)]
+        {
+            let values: [(&str, &[u8]); 3] =
+                [("sAMAccountName", b"ann"), ("objectGUID", b"1"), (attribute, b"512")];
+            let mut users = LdapUsers::default();
+            users.add(schema, &LdapEntry::with_values("cn=ann", &values), false);
+            assert_matches!(users.by_name.get("ann"), Some(LdapUserStatus::Enabled { .. }));
+            assert_eq!(users.unconfirmed.contains("ann"), expected, "{attribute}");
         }
     }
 

@@ -112,6 +112,16 @@ impl PreAuthGuard {
         }
     }
 
+    /// Records a login with genuine credentials that have expired, or whose account is disabled. Devices retry those
+    /// for ever, so the connection neither counts against its address nor keeps a neighbour waiting.
+    pub(crate) fn record_verified_refusal(&mut self) {
+        self.is_exempt = true;
+        if let Some(permits) = self.addresses.counts().unauthenticated.get_mut(&self.address) {
+            permits.served += 1;
+        }
+        self.release_permit();
+    }
+
     /// Records a successful authentication. The address becomes a known address of the account.
     pub(crate) fn record_success(mut self, account: &BareJid, now: Instant) {
         self.is_exempt = true;

@@ -6,7 +6,7 @@ mod registrations;
 pub(crate) use logins::LoginDecision;
 
 use crate::expiring_counters::ExpiringCounters;
-use crate::limits::{ADDRESSES_MAX, UNAUTHENTICATED_CLOSES_WINDOW};
+use crate::limits::{ADDRESSES_MAX, UNAUTHENTICATED_CLOSES_WINDOW, UNAUTHENTICATED_PEERS_MAX};
 use crate::permits::AddressPermits;
 use logins::LoginFailureCounts;
 use parking_lot::{Mutex, MutexGuard};
@@ -17,6 +17,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
+use stentor_inbound::{ConnectionLimiter, ConnectionPermit, Eviction, network};
+use stentor_runtime::LogThrottle;
 use stentor_xmpp::BareJid;
 use tokio::sync::oneshot;
 
@@ -27,8 +29,10 @@ pub struct AddressLimits {
     pub unauthenticated_max: usize,
     /// Connections of one address that end without authentication, in a minute.
     pub fruitless_per_minute_max: u32,
-    /// Streams of all addresses together.
+    /// Streams of all addresses together. At the limit, one without authentication makes way for a new one.
     pub streams_max: usize,
+    /// Streams without authentication of all addresses together. At the limit, one makes way for a new one.
+    pub unauthenticated_total_max: usize,
     /// Accounts that one address may register in an hour.
     pub registrations_per_hour_max: u32,
 }
@@ -40,6 +44,7 @@ impl Default for AddressLimits {
             unauthenticated_max: 100,
             fruitless_per_minute_max: 300,
             streams_max: 100_000,
+            unauthenticated_total_max: UNAUTHENTICATED_PEERS_MAX,
             registrations_per_hour_max: 3,
         }
     }
@@ -54,6 +59,9 @@ struct AddressCounts {
     limits: AddressLimits,
     streams: usize,
     unauthenticated: HashMap<IpAddr, AddressPermits>,
+    /// The connections without authentication, of all addresses. They all count as idle.
+    evictable: ConnectionLimiter,
+    eviction_log: LogThrottle,
     /// The number of connections, of all addresses, that wait for a permit.
     waiting: usize,
     /// Connections that have ended without authentication.
@@ -78,6 +86,10 @@ pub(crate) struct PreAuthGuard {
     permit: PermitState,
     /// The value of [`AddressPermits::served`] when the connection began to wait for a permit, if it had to wait.
     served_before: Option<u64>,
+    /// Lets the connection make way at the limit of streams. Boxed, since each session has room for a guard.
+    stream_permit: Box<ConnectionPermit>,
+    /// Lets a BOSH session make way at the limit of those.
+    bosh_permit: Option<Box<ConnectionPermit>>,
 }
 
 /// The state of a connection's permit from its address.
@@ -105,6 +117,8 @@ impl AddressLimiter {
             limits,
             streams: 0,
             unauthenticated: HashMap::new(),
+            evictable: ConnectionLimiter::default(),
+            eviction_log: LogThrottle::default(),
             waiting: 0,
             unauthenticated_closes: ExpiringCounters::new(UNAUTHENTICATED_CLOSES_WINDOW, ADDRESSES_MAX),
             logins: LoginFailureCounts::new(limits),
@@ -165,7 +179,7 @@ impl AddressLimiter {
         let address = network(address);
         let mut counts = self.counts();
         let limits = counts.limits;
-        if counts.streams >= limits.streams_max || counts.is_rate_limited(address, now) {
+        if counts.is_rate_limited(address, now) {
             return None;
         }
         // Half of all streams stay free for connections that need not wait.
@@ -176,6 +190,13 @@ impl AddressLimiter {
             false if may_wait => (PermitState::Waiting(permits.wait()?), Some(permits.served)),
             false => return None,
         };
+        if !counts.make_room(now) {
+            if let PermitState::Held = permit {
+                counts.release_permit(address, false);
+            }
+            return None;
+        }
+        let stream_permit = Box::new(counts.evictable.add(address));
         counts.streams += 1;
         counts.waiting += usize::from(served_before.is_some());
         drop(counts);
@@ -189,12 +210,32 @@ impl AddressLimiter {
                 is_exempt: false,
                 permit,
                 served_before,
+                stream_permit,
+                bosh_permit: None,
             },
         ))
     }
 }
 
 impl AddressCounts {
+    /// Evicts a connection without authentication if a limit is reached. Returns true if there is room for a new one.
+    fn make_room(&mut self, now: Instant) -> bool {
+        let AddressLimits { streams_max, unauthenticated_total_max, .. } = self.limits;
+        let evictable = self.evictable.count();
+        if self.streams < streams_max && evictable < unauthenticated_total_max {
+            return true;
+        }
+        let has_evicted = self.streams.saturating_sub(evictable) < streams_max && self.evictable.evict();
+        if has_evicted && let Some(suppressed) = self.eviction_log.check(now) {
+            tracing::warn!(
+                unsaid = suppressed,
+                "too many connections; closed one that had not logged in. If the connections are legitimate, \
+                 see \"Connections\" in docs/limits.md, and raise the limit"
+            );
+        }
+        has_evicted
+    }
+
     fn release_permit(&mut self, address: IpAddr, was_slow: bool) {
         let Some(permits) = self.unauthenticated.get_mut(&address) else { return };
         permits.release(was_slow, self.limits.unauthenticated_max);
@@ -210,6 +251,16 @@ impl AddressCounts {
 }
 
 impl PreAuthGuard {
+    /// The signal that the connection has to make way for a new one. It ends with this guard.
+    pub(crate) fn eviction(&self) -> &Eviction {
+        self.stream_permit.eviction()
+    }
+
+    /// Keeps the permit of a BOSH session until the client has authenticated.
+    pub(crate) fn keep_bosh_permit(&mut self, permit: ConnectionPermit) {
+        self.bosh_permit = Some(Box::new(permit));
+    }
+
     /// Resolves to true when the connection has a permit, and to false if it is refused.
     pub(crate) fn poll_permit(&mut self, context: &mut Context<'_>) -> Poll<bool> {
         if let PermitState::Waiting(receiver) = &mut self.permit {
@@ -282,13 +333,6 @@ impl Drop for PreAuthGuard {
             permits.refuse_waiting();
         }
         counts.release_permit(self.address, matches!(permit, PermitState::Slow));
-    }
-}
-
-pub(crate) fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V4(address) => IpAddr::V4(address),
-        IpAddr::V6(address) => IpAddr::V6((u128::from(address) & !u128::from(u64::MAX)).into()),
     }
 }
 
@@ -374,11 +418,23 @@ mod tests {
     }
 
     #[test]
+    fn connection_without_login_makes_way_at_the_limit() {
+        let limits = AddressLimits { unauthenticated_total_max: 2, ..AddressLimits::default() };
+        for limiter in [addresses(10, 3), Arc::new(AddressLimiter::new(limits))] {
+            let (_online, _) = admit(&limiter, "192.0.2.1").unwrap();
+            let open = ["192.0.2.2", "192.0.2.2", "192.0.2.3"].map(|text| admit(&limiter, text).unwrap());
+            let mut context = Context::from_waker(std::task::Waker::noop());
+            let evicted = open.each_ref().map(|(_, guard)| guard.eviction().poll(&mut context).is_ready());
+            assert_eq!(evicted, [true, false, false]);
+        }
+    }
+
+    #[test]
     fn total_number_of_streams_is_limited() {
         let addresses = addresses(10, 2);
         let (one, unauthenticated) = admit(&addresses, "192.0.2.1").unwrap();
         drop(unauthenticated); // It has authenticated, and is still a stream.
-        let _two = admit(&addresses, "192.0.2.2").unwrap();
+        let (_two, _) = admit(&addresses, "192.0.2.2").unwrap();
         assert!(admit(&addresses, "192.0.2.3").is_none());
         drop(one);
         assert!(admit(&addresses, "192.0.2.3").is_some());

@@ -6,6 +6,8 @@ use stentor_xmpp::ns;
 
 /// XEP-0124 14.1
 const RID_MAX: u64 = (1 << 53) - 1;
+/// Bytes of declarations that a payload may inherit from the body, on average. Most need only `jabber:client`.
+const PAYLOAD_DECLARATIONS_BYTES_MAX: usize = 256;
 
 /// A client's request.
 #[derive(Debug, Default)]
@@ -73,6 +75,12 @@ impl BoshBody {
             }
             payload
         };
+        // Each payload gets its own copy of the declarations that it inherits from the body.
+        let payloads: Vec<String> = root.children().map(payload).collect();
+        let bytes_max = 3 * xml.len() + PAYLOAD_DECLARATIONS_BYTES_MAX * payloads.len();
+        if payloads.iter().map(String::len).sum::<usize>() > bytes_max {
+            return None;
+        }
         Some(Self {
             rid: number("rid").filter(|rid| *rid <= RID_MAX)?,
             sid: text("sid"),
@@ -85,7 +93,7 @@ impl BoshBody {
                 .is_some_and(|value| matches!(value, "true" | "1")),
             is_terminate: root.attribute("type") == Some("terminate"),
             pause: number("pause"),
-            payloads: root.children().map(payload).collect(),
+            payloads,
         })
     }
 
@@ -163,7 +171,7 @@ mod tests {
     fn prefixes_cannot_multiply_a_long_namespace() {
         let stanzas = "<p:a/>".repeat(100);
         let read_with = |bytes| read("", &format!("rid='1' xmlns:p='{}'", "n".repeat(bytes)), &stanzas);
-        assert!(read_with(200).is_some() && read_with(100_000).is_none());
+        assert!(read_with(200).is_some() && read_with(1_000).is_none() && read_with(100_000).is_none());
     }
 
     #[test]

@@ -24,6 +24,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::ClusterMemberId;
+use stentor_inbound::ConnectionLimiter;
 use stentor_runtime::{RelayError, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use window::BoshRequestWindow;
@@ -40,12 +41,21 @@ pub struct BoshManager {
     runtime: Arc<Runtime>,
     sessions: Mutex<HashMap<String, mpsc::Sender<PendingBoshRequest>>>,
     sessions_max: usize,
+    /// The sessions without authentication, which make way for new ones.
+    unauthenticated: ConnectionLimiter,
 }
 
 impl BoshManager {
-    /// Creates a manager without sessions. Sessions beyond `sessions_max` are refused.
+    /// Creates a manager without sessions. Sessions beyond `sessions_max` are refused, unless one without
+    /// authentication can make way.
     pub fn new(services: Arc<SessionServices>, runtime: Arc<Runtime>, sessions_max: usize) -> Self {
-        Self { services, runtime, sessions: Mutex::default(), sessions_max }
+        Self {
+            services,
+            runtime,
+            sessions: Mutex::default(),
+            sessions_max,
+            unauthenticated: ConnectionLimiter::default(),
+        }
     }
 
     /// Handles a request of the client at this address, and returns the response. Must run in tokio. It can take as
@@ -120,15 +130,18 @@ impl BoshManager {
         getrandom::fill(&mut random).map_err(|_| BoshCondition::InternalServerError)?;
         let member = self.services.runtime.member().0;
         let sid = format!("{member:x}.{}", URL_SAFE_NO_PAD.encode(random));
-        let guards =
+        let mut guards =
             self.services.addresses.admit(address, Instant::now()).ok_or(BoshCondition::PolicyViolation)?;
         let (session, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let mut sessions = self.sessions.lock();
-        if sessions.len() >= self.sessions_max {
+        if sessions.len() >= self.sessions_max && !self.unauthenticated.evict() {
             return Err(BoshCondition::PolicyViolation);
         }
         sessions.insert(sid.clone(), session.clone());
         drop(sessions);
+        let permit = self.unauthenticated.add(address);
+        let eviction = permit.eviction().clone();
+        guards.1.keep_bosh_permit(permit);
         let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
         let services = Arc::clone(&self.services);
         self.runtime.spawn_least_loaded(move |load| {
@@ -138,7 +151,7 @@ impl BoshManager {
         let window = BoshRequestWindow::new(sid.clone(), body);
         let bosh = Arc::clone(self);
         tokio::spawn(async move {
-            pipe::run(window, ours, requests).await;
+            eviction.or_run(pipe::run(window, ours, requests)).await;
             bosh.sessions.lock().remove(&sid);
         });
         Ok(session)

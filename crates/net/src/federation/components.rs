@@ -39,10 +39,11 @@ impl ComponentAcceptor {
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let components = Arc::clone(self);
         let security = listener.tls_mode();
-        let serve = move |socket: TcpStream, address, guards, load| {
+        let serve = move |socket: TcpStream, address, guards: (_, PreAuthGuard), load| {
             let components = Arc::clone(&components);
             tokio::task::spawn_local(async move {
-                components.serve(socket, address, security, guards).await;
+                let eviction = guards.1.eviction().clone();
+                eviction.or_run(components.serve(socket, address, security, guards)).await;
                 drop(load);
             });
         };

@@ -5,11 +5,11 @@ use super::certificate::{ascii, domain_verifier};
 use super::failure::S2sError;
 use super::limits::{DOMAIN_CONNECT_TIMEOUT, NEGOTIATION_TIMEOUT};
 use super::registry::TargetAttempt;
-use super::resolve::{S2sResolver, connect};
+use super::resolve::{S2sResolver, ServerAddresses};
 use super::socket::PeerSocket;
 use super::targets::S2sTarget;
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use stentor_stream::server::{
     DialbackVerdict, InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress,
     StreamPurpose,
@@ -77,15 +77,18 @@ impl FederationManager {
         let is_private_allowed = settings.private_addresses || configured.is_some();
         // Each server, with the addresses that its earlier turns have left. Those wait behind the other servers, so
         // that one server that hangs at all its addresses does not use up the domain's time.
-        let mut turns: VecDeque<_> = targets.into_iter().map(|target| (target, Vec::new())).collect();
-        while let Some((target, mut untried)) = turns.pop_front() {
-            let is_first_turn = untried.is_empty();
-            let stream = match Self::open_socket(resolver, &target, &mut untried, is_private_allowed).await {
+        let mut turns: VecDeque<(S2sTarget, Option<ServerAddresses>)> =
+            targets.into_iter().map(|target| (target, None)).collect();
+        while let Some((target, left)) = turns.pop_front() {
+            let is_first_turn = left.is_none();
+            let mut untried = left.unwrap_or_else(|| resolver.addresses(&target, is_private_allowed));
+            let stream = match untried.connect().await {
                 Ok(socket) => {
-                    let negotiated = self.negotiate(socket, &target, (from, to), purpose);
+                    let _ = socket.set_nodelay(true);
+                    let negotiated = self.negotiate(PeerSocket::Clear(socket), &target, (from, to), purpose);
                     let stream = timeout(NEGOTIATION_TIMEOUT, negotiated).await;
-                    if !untried.is_empty() {
-                        turns.push_back((target.clone(), untried));
+                    if untried.has_more() {
+                        turns.push_back((target.clone(), Some(untried)));
                     }
                     stream.unwrap_or(Err(S2sError::Silent))
                 }
@@ -108,22 +111,6 @@ impl FederationManager {
             }
         }
         Err(domain_error)
-    }
-
-    /// Connects to one of the `untried` addresses of a server, and removes it. Looks them up if there are none.
-    async fn open_socket(
-        resolver: &S2sResolver,
-        target: &S2sTarget,
-        untried: &mut Vec<SocketAddr>,
-        is_private_allowed: bool,
-    ) -> Result<PeerSocket, S2sError> {
-        if untried.is_empty() {
-            *untried = resolver.addresses(target, is_private_allowed).await?;
-        }
-        let socket = connect(untried).await;
-        let socket = socket.map_err(|error| S2sError::Connection(error.kind().to_string()))?;
-        let _ = socket.set_nodelay(true);
-        Ok(PeerSocket::Clear(socket))
     }
 
     async fn negotiate(

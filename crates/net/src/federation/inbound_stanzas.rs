@@ -60,7 +60,10 @@ impl InboundStanzas {
             // Earlier attempts may never get a reply.
             self.replies.clear();
         }
-        for dispatch in self.incoming.dispatch(self.now()) {
+        let now = self.now();
+        for dispatch in
+            self.incoming.dispatch(now, |from, audience| self.runtime.admit(from.bare(), audience))
+        {
             self.replies.extend(self.runtime.dispatch(dispatch).map(FutureExt::boxed));
         }
     }

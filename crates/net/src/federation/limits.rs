@@ -4,10 +4,12 @@ use std::time::Duration;
 
 /// Servers of a domain that are tried, one after the other.
 pub(super) const TARGETS_MAX: usize = 8;
-/// Addresses of a server that are tried.
+/// Untried addresses of a server that are kept.
 pub(super) const ADDRESSES_MAX: usize = 8;
 /// The longest time to open a connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a server's IPv4 addresses wait for the response with its IPv6 addresses (RFC 8305 3).
+pub(super) const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 /// The time from one connection attempt to the next address (RFC 8305 8).
 pub(super) const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The longest time from a connection to a stream that carries stanzas. For an accepted connection, until a domain is

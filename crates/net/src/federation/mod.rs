@@ -32,7 +32,7 @@ pub use registry::{S2sConnectionInfo, S2sProbeResult, TargetAttempt};
 pub use targets::S2sTarget;
 pub use tls::S2sTlsConfig;
 
-use crate::addresses::AddressLimiter;
+use crate::addresses::{AddressLimiter, PreAuthGuard};
 use crate::listener::PortListener;
 use arc_swap::ArcSwap;
 use limits::{KEEPALIVE, OUTGOING_QUEUE_MAX};
@@ -118,7 +118,7 @@ impl FederationManager {
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let federation = Arc::clone(self);
         let security = listener.tls_mode();
-        let serve = move |socket: TcpStream, address, guards, load| {
+        let serve = move |socket: TcpStream, address, guards: (_, PreAuthGuard), load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
             // connection.
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE.0).with_interval(KEEPALIVE.1);
@@ -127,7 +127,8 @@ impl FederationManager {
             }
             let federation = Arc::clone(&federation);
             tokio::task::spawn_local(async move {
-                incoming::run(federation, socket, address, security, guards).await;
+                let eviction = guards.1.eviction().clone();
+                eviction.or_run(incoming::run(federation, socket, address, security, guards)).await;
                 drop(load);
             });
         };

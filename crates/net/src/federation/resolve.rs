@@ -3,19 +3,20 @@
 use super::certificate::ascii;
 use super::failure::S2sError;
 use super::file_cache::FileBackedCache;
-use super::limits::{ADDRESSES_MAX, CONNECT_TIMEOUT, CONNECTION_ATTEMPT_DELAY, TARGETS_MAX};
+use super::limits::{
+    ADDRESSES_MAX, CONNECT_TIMEOUT, CONNECTION_ATTEMPT_DELAY, RESOLUTION_DELAY, TARGETS_MAX,
+};
 use super::targets::{S2sTarget, SrvRecord, sort_records};
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{LookupIpStrategy, ResolveHosts};
+use hickory_resolver::config::ResolveHosts;
 use hickory_resolver::net::NetError;
-use hickory_resolver::proto::rr::RData;
+use hickory_resolver::proto::rr::{RData, RecordType};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 use stentor_outbound::is_public;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// The port if there are no SRV records (RFC 6120 3.2.2).
 const PORT: u16 = 5269;
@@ -28,7 +29,6 @@ pub(super) struct S2sResolver(FileBackedCache<Option<TokioResolver>>);
 
 fn system_resolver(hosts: ResolveHosts) -> Option<TokioResolver> {
     let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
-        builder.options_mut().ip_strategy = LookupIpStrategy::Ipv6AndIpv4;
         builder.options_mut().use_hosts_file = hosts;
         builder.build()
     });
@@ -109,42 +109,34 @@ impl S2sResolver {
         Some(services.collect())
     }
 
-    /// Looks up the addresses of a name. If IPv4 and IPv6 both fail, the resolver only reports the error for IPv6,
-    /// and most servers have no IPv6 address.
-    async fn lookup_ip(&self, host: &str) -> Result<Vec<IpAddr>, S2sError> {
-        let resolver = self.0.get().ok_or(S2sError::Dns)?;
-        let name = format!("{host}.");
-        match resolver.lookup_ip(name.as_str()).await {
-            Ok(found) => Ok(found.iter().collect()),
-            Err(error) if error.is_no_records_found() => {
-                let found = resolver.ipv4_lookup(name.as_str()).await.map_err(failure)?;
-                Ok(found.answers().iter().filter_map(|record| record.data.ip_addr()).collect())
+    /// Begins to look up the addresses of a server, for IPv6 and IPv4 at once.
+    pub(super) fn addresses(&self, target: &S2sTarget, is_private_allowed: bool) -> ServerAddresses {
+        let mut addresses = ServerAddresses::new(target.port, is_private_allowed);
+        if let Ok(address) = target.host.parse::<IpAddr>() {
+            addresses.add(Ok(vec![address]));
+        } else if let Some(resolver) = self.0.get() {
+            for record_type in [RecordType::AAAA, RecordType::A] {
+                addresses.lookups.spawn(lookup_ip(
+                    resolver.clone(),
+                    format!("{}.", target.host),
+                    record_type,
+                ));
             }
-            Err(error) => Err(failure(error)),
+        } else {
+            addresses.add(Err(S2sError::Dns));
         }
+        addresses
     }
+}
 
-    /// The addresses of a server, alternating between IPv6 and IPv4.
-    pub(super) async fn addresses(
-        &self,
-        target: &S2sTarget,
-        is_private_allowed: bool,
-    ) -> Result<Vec<SocketAddr>, S2sError> {
-        let found = match target.host.parse::<IpAddr>() {
-            Ok(address) => vec![address],
-            Err(_) => self.lookup_ip(&target.host).await?,
-        };
-        let allowed = found.iter().copied().filter(|address| is_private_allowed || is_public(*address));
-        let (mut v6, v4): (Vec<IpAddr>, Vec<IpAddr>) = allowed.partition(IpAddr::is_ipv6);
-        if v6.is_empty() && v4.is_empty() {
-            return Err(if found.is_empty() { S2sError::NoDomain } else { S2sError::Private });
-        }
-        for (index, address) in v4.into_iter().enumerate() {
-            v6.insert((2 * index + 1).min(v6.len()), address);
-        }
-        v6.truncate(ADDRESSES_MAX);
-        Ok(v6.into_iter().map(|address| SocketAddr::new(address, target.port)).collect())
-    }
+/// Looks up the addresses of a name in one family.
+async fn lookup_ip(
+    resolver: TokioResolver,
+    name: String,
+    record_type: RecordType,
+) -> Result<Vec<IpAddr>, S2sError> {
+    let found = resolver.lookup(name, record_type).await.map_err(failure)?;
+    Ok(found.answers().iter().filter_map(|record| record.data.ip_addr()).collect())
 }
 
 fn failure(error: NetError) -> S2sError {
@@ -159,33 +151,97 @@ fn random_up_to(max: u32) -> u32 {
     (u64::from(u32::from_le_bytes(random)) % (u64::from(max) + 1)) as u32
 }
 
-/// Connects to the first address that responds. Each attempt has a head start before the next one. Removes that
-/// address from `untried`, and those that have failed.
-pub(super) async fn connect(untried: &mut Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let mut attempts = JoinSet::new();
-    let mut addresses = untried.clone().into_iter();
-    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
-    loop {
-        match addresses.next() {
-            Some(address) => {
-                attempts.spawn(async move {
-                    let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-                    (address, connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())))
-                });
-            }
-            None if attempts.is_empty() => return Err(last_error),
-            None => {}
+/// The addresses of a server that have not been tried, and the lookups that may find more.
+pub(super) struct ServerAddresses {
+    port: u16,
+    is_private_allowed: bool,
+    lookups: JoinSet<Result<Vec<IpAddr>, S2sError>>,
+    /// They alternate between IPv6 and IPv4.
+    untried: Vec<IpAddr>,
+    /// The server's error if no further address responds.
+    error: S2sError,
+}
+
+impl ServerAddresses {
+    fn new(port: u16, is_private_allowed: bool) -> Self {
+        Self {
+            port,
+            is_private_allowed,
+            lookups: JoinSet::new(),
+            untried: Vec::new(),
+            error: S2sError::NoDomain,
         }
-        let wait = if addresses.len() > 0 {
-            CONNECTION_ATTEMPT_DELAY
-        } else {
-            CONNECT_TIMEOUT + Duration::from_secs(1)
+    }
+
+    /// True if an address is left, or may still be found.
+    pub(super) fn has_more(&self) -> bool {
+        !self.untried.is_empty() || !self.lookups.is_empty()
+    }
+
+    /// Adds the result of a lookup.
+    fn add(&mut self, found: Result<Vec<IpAddr>, S2sError>) {
+        let found = match found {
+            Ok(found) => found,
+            Err(error) => {
+                if self.error == S2sError::NoDomain {
+                    self.error = error;
+                }
+                return;
+            }
         };
-        if let Ok(Some(Ok((address, connected)))) = timeout(wait, attempts.join_next()).await {
-            untried.retain(|other| *other != address);
-            match connected {
-                Ok(socket) => return Ok(socket),
-                Err(error) => last_error = error,
+        let (allowed, private): (Vec<IpAddr>, Vec<IpAddr>) =
+            found.into_iter().partition(|address| self.is_private_allowed || is_public(*address));
+        if !private.is_empty() && matches!(self.error, S2sError::NoDomain | S2sError::Dns) {
+            self.error = S2sError::Private;
+        }
+        let (mut v6, v4): (Vec<IpAddr>, Vec<IpAddr>) =
+            self.untried.iter().copied().chain(allowed).partition(IpAddr::is_ipv6);
+        for (index, address) in v4.into_iter().enumerate() {
+            v6.insert((2 * index + 1).min(v6.len()), address);
+        }
+        v6.truncate(ADDRESSES_MAX);
+        self.untried = v6;
+    }
+
+    /// Connects to the first address that responds. Attempts begin with the first response of DNS, and each has a head
+    /// start before the next one. Removes that address, and those that have failed.
+    pub(super) async fn connect(&mut self) -> Result<TcpStream, S2sError> {
+        let mut attempts: JoinSet<(IpAddr, io::Result<TcpStream>)> = JoinSet::new();
+        let mut begun = Vec::new();
+        let mut next_attempt = Instant::now();
+        loop {
+            let next = self.untried.iter().copied().find(|address| !begun.contains(address));
+            let due = async move {
+                sleep_until(next_attempt).await;
+                next
+            };
+            tokio::select! {
+                biased;
+                Some(Ok((address, connected))) = attempts.join_next() => {
+                    self.untried.retain(|other| *other != address);
+                    match connected {
+                        Ok(socket) => return Ok(socket),
+                        Err(error) => self.error = S2sError::Connection(error.kind().to_string()),
+                    }
+                    next_attempt = Instant::now();
+                }
+                Some(Ok(found)) = self.lookups.join_next() => {
+                    self.add(found);
+                    if begun.is_empty() {
+                        let awaits_ipv6 = !self.lookups.is_empty() && self.untried.iter().all(IpAddr::is_ipv4);
+                        next_attempt = if awaits_ipv6 { Instant::now() + RESOLUTION_DELAY } else { Instant::now() };
+                    }
+                }
+                Some(address) = due, if next.is_some() => {
+                    begun.push(address);
+                    next_attempt = Instant::now() + CONNECTION_ATTEMPT_DELAY;
+                    let connecting = TcpStream::connect(SocketAddr::new(address, self.port));
+                    attempts.spawn(async move {
+                        let connected = timeout(CONNECT_TIMEOUT, connecting).await;
+                        (address, connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())))
+                    });
+                }
+                else => return Err(self.error.clone()),
             }
         }
     }
@@ -194,6 +250,101 @@ pub(super) async fn connect(untried: &mut Vec<SocketAddr>) -> io::Result<TcpStre
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
+    use hickory_resolver::net::runtime::TokioRuntimeProvider;
+    use std::net::{Ipv4Addr, Ipv6Addr};
+    use std::sync::Arc;
+    use std::time::Duration;
+    use tokio::net::{TcpListener, UdpSocket};
+    use tokio::sync::Semaphore;
+
+    /// The response to a query for addresses (RFC 1035 4.1): the loopback address of its family.
+    fn loopback_response(query: &[u8]) -> (RecordType, Vec<u8>) {
+        let name_end = 13 + query[12..].iter().position(|byte| *byte == 0).unwrap();
+        let type_and_class = &query[name_end..name_end + 4];
+        let record_type = RecordType::from(u16::from_be_bytes([type_and_class[0], type_and_class[1]]));
+        let address = match record_type {
+            RecordType::A => Ipv4Addr::LOCALHOST.octets().to_vec(),
+            _ => Ipv6Addr::LOCALHOST.octets().to_vec(),
+        };
+        let header = [query[0], query[1], 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0];
+        let ttl_and_length = [0, 0, 0, 60, 0, address.len() as u8];
+        let parts: [&[u8]; 6] =
+            [&header, &query[12..name_end + 4], &[0xc0, 12], type_and_class, &ttl_and_length, &address];
+        (record_type, parts.concat())
+    }
+
+    /// Starts a server that listens only on IPv4, and a DNS server that holds back responses of one type until the
+    /// semaphore has a permit. Begins to look up the server's addresses.
+    async fn look_up(held: RecordType) -> (TcpListener, ServerAddresses, Arc<Semaphore>) {
+        let dns = Arc::new(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap());
+        let mut connection = ConnectionConfig::udp();
+        connection.port = dns.local_addr().unwrap().port();
+        let release = Arc::new(Semaphore::new(0));
+        let released = Arc::clone(&release);
+        tokio::spawn(async move {
+            let mut query = [0; 512];
+            while let Ok((length, client)) = dns.recv_from(&mut query).await {
+                let (record_type, response) = loopback_response(&query[..length]);
+                let (dns, released) = (Arc::clone(&dns), Arc::clone(&released));
+                tokio::spawn(async move {
+                    if record_type == held {
+                        drop(released.acquire().await);
+                    }
+                    dns.send_to(&response, client).await
+                });
+            }
+        });
+        let name_server = NameServerConfig::new(Ipv4Addr::LOCALHOST.into(), true, vec![connection]);
+        let config = ResolverConfig::from_name_servers(vec![name_server]);
+        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+        let resolver = builder.build().unwrap();
+        let resolver = S2sResolver(FileBackedCache::new(Vec::new(), move || Some(resolver.clone())));
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let target = S2sTarget { host: "xmpp.example".into(), port, is_direct: false };
+        (listener, resolver.addresses(&target, true), release)
+    }
+
+    #[tokio::test]
+    async fn connection_does_not_wait_for_a_dropped_query() {
+        let (listener, mut addresses, _release) = look_up(RecordType::AAAA).await;
+        let socket = addresses.connect().await.unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), listener.local_addr().unwrap());
+        assert_eq!(addresses.lookups.len(), 1, "the other query has not timed out");
+        assert!(addresses.has_more(), "its addresses are tried if the negotiation fails");
+    }
+
+    #[tokio::test]
+    async fn address_in_the_slower_response_is_tried() {
+        let (listener, mut addresses, release) = look_up(RecordType::A).await;
+        while !matches!(addresses.error, S2sError::Connection(_)) {
+            let early = timeout(Duration::from_millis(100), addresses.connect()).await;
+            assert!(early.is_err(), "{early:?}");
+        }
+        release.add_permits(1);
+        let socket = addresses.connect().await.unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), listener.local_addr().unwrap());
+        assert!(!addresses.has_more());
+    }
+
+    #[test]
+    fn failed_lookup_is_not_a_permanent_failure() {
+        let private = || Ok(vec![IpAddr::from(Ipv4Addr::LOCALHOST)]);
+        for (first, second, expected) in [
+            (Err(S2sError::NoDomain), Ok(Vec::new()), S2sError::NoDomain),
+            (Err(S2sError::NoDomain), Err(S2sError::Dns), S2sError::Dns),
+            (Err(S2sError::Dns), Err(S2sError::NoDomain), S2sError::Dns),
+            (Err(S2sError::Dns), private(), S2sError::Private),
+            (private(), Err(S2sError::Dns), S2sError::Private),
+        ] {
+            let mut addresses = ServerAddresses::new(PORT, false);
+            addresses.add(first);
+            addresses.add(second);
+            assert!(!addresses.has_more());
+            assert_eq!(addresses.error, expected);
+        }
+    }
 
     #[test]
     fn dns_timeout_is_not_a_permanent_failure() {

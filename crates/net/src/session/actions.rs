@@ -36,7 +36,7 @@ impl Session {
                 // The limit of unconfirmed stanzas is reached. The rest stays in `input` until some are confirmed.
                 break;
             }
-            if self.is_moving {
+            if self.is_moving || self.congested_audience.is_some() {
                 break;
             }
             self.end_if_blocked();
@@ -67,7 +67,10 @@ impl Session {
     fn handle_action(&mut self, action: ClientStreamAction, rest: &mut &[u8], actor: &mut Context<Self>) {
         self.liveness.element_finished(uptime());
         match action {
-            ClientStreamAction::Stanza(stanza) => self.batch.push(stanza),
+            ClientStreamAction::Stanza(stanza) => {
+                self.throttle_after(&stanza);
+                self.batch.push(stanza);
+            }
             action => {
                 // All other actions must stay in order with earlier stanzas.
                 self.send_batch();
@@ -158,6 +161,8 @@ impl Session {
             unauthenticated.end_attempt();
             if refusal.is_guess() {
                 unauthenticated.record_failure(account.as_ref(), Instant::now());
+            } else if refusal.condition().follows_verification() {
+                unauthenticated.record_verified_refusal();
             }
         }
         let account = account.map(|account| account.to_string()).unwrap_or_default();

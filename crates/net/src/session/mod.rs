@@ -19,6 +19,7 @@ mod register;
 mod revocation;
 mod services;
 mod stream_management;
+mod throttle;
 mod user;
 mod websocket;
 mod xep_0352;
@@ -78,6 +79,8 @@ pub(crate) struct Session {
     acks: stream_management::AckState,
     rate: Option<Box<ByteRateLimiter>>,
     is_throttled: bool,
+    /// The audience that has to catch up before more is read.
+    congested_audience: Option<Box<BareJid>>,
     /// The host for which TLS begins once `output` is written.
     pending_tls: Option<String>,
     /// The certificates of the handshake in progress.
@@ -169,6 +172,7 @@ impl From<SessionParts> for Session {
             acks: stream_management::AckState::default(),
             rate: parts.rate,
             is_throttled: false,
+            congested_audience: None,
             pending_tls: None,
             handshake: parts.handshake,
             is_moving: false,
@@ -235,6 +239,7 @@ mod token {
     pub(super) const ACK_REQUEST: u64 = 5;
     pub(super) const ACK_TIMEOUT: u64 = 6;
     pub(super) const ATTACH: u64 = 7;
+    pub(super) const THROTTLE: u64 = 8;
 }
 
 impl Session {
@@ -356,6 +361,7 @@ impl Session {
             token::ACK_REQUEST => self.on_ack_request_timer(),
             token::ACK_TIMEOUT => self.on_ack_timeout(),
             token::ATTACH => self.on_attach_timer(),
+            token::THROTTLE => self.on_throttle_timer(),
             _ => {}
         }
     }

@@ -45,6 +45,12 @@ impl Session {
             if verdict == Err(SaslFailure::TemporaryAuthFailure) {
                 session.exempt_address();
             }
+            // With OAUTHBEARER a challenge precedes the failure, and a client may leave without responding to it.
+            if verdict.as_ref().is_err_and(|failure| failure.follows_verification())
+                && let Some(guard) = &mut session.unauthenticated
+            {
+                guard.record_verified_refusal();
+            }
             if let Some(stream) = &mut session.stream {
                 stream.on_provider_verdict(verdict, &mut session.output);
             }

@@ -45,7 +45,9 @@ impl ActorFuture<Session> for SessionPump {
         if !session.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
             session.waker = Some(context.waker().clone());
         }
-        if session.phase == ConnectionPhase::Aborting {
+        if session.unauthenticated.as_ref().is_some_and(|guard| guard.eviction().poll(context).is_ready()) {
+            session.phase = ConnectionPhase::Closed;
+        } else if session.phase == ConnectionPhase::Aborting {
             // If there is no room to write it, the client only sees the end of the connection.
             let _ = session.transport.poll_shutdown(context);
             session.phase = ConnectionPhase::Closed;
@@ -160,7 +162,8 @@ impl Session {
     fn is_ready(&self) -> bool {
         let has_room = self.attachment.as_ref().is_none_or(|attachment| attachment.remaining_capacity() > 0);
         let is_stopped = self.is_throttled || self.is_moving || self.attaching_since.is_some();
-        let is_stopped = is_stopped || self.ticket.is_waiting(self.serial());
+        let is_stopped =
+            is_stopped || self.congested_audience.is_some() || self.ticket.is_waiting(self.serial());
         has_room && !is_stopped && self.output.len() - self.written < OUTPUT_HIGH_WATER_BYTES
     }
 
@@ -168,6 +171,7 @@ impl Session {
     pub(super) fn is_blocked_by_server(&self) -> bool {
         let is_full = self.attachment.as_ref().is_some_and(|attachment| attachment.remaining_capacity() == 0);
         let is_waiting = is_full || !self.input.is_empty() || self.attaching_since.is_some();
+        let is_waiting = is_waiting || self.congested_audience.is_some();
         is_waiting && self.output.len() - self.written < OUTPUT_HIGH_WATER_BYTES
     }
 

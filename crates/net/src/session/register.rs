@@ -170,6 +170,7 @@ pub(super) async fn create_account(
     match reply {
         Some(CommandReply::Done) => {
             tracing::info!(%account, %address, invitation = label, "registered an account");
+            runtime.increment(stentor_runtime::RuntimeCounter::Registered);
             Ok(())
         }
         Some(CommandReply::Exists) => Err(StanzaCondition::Conflict.into()),

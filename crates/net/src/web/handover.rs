@@ -1,11 +1,12 @@
 //! The handover of a connection to the HTTP server, and its reader there.
 
-use super::limiter::HttpConnectionGuard;
+use super::silence::SilenceWatch;
 use crate::transport::{DetachedTransport, SessionTransport};
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use stentor_inbound::ConnectionPermit;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A connection that is being moved to another thread.
@@ -15,7 +16,7 @@ pub struct DetachedHttpConnection {
     address: IpAddr,
     is_proxied: bool,
     is_bosh: bool,
-    guard: HttpConnectionGuard,
+    permit: ConnectionPermit,
 }
 
 /// A connection whose first request must still be handled.
@@ -24,7 +25,7 @@ pub struct HttpConnection {
     /// Bytes that were read already.
     read: Vec<u8>,
     position: usize,
-    _guard: HttpConnectionGuard,
+    silence: SilenceWatch,
 }
 
 impl DetachedHttpConnection {
@@ -34,9 +35,9 @@ impl DetachedHttpConnection {
         address: IpAddr,
         is_proxied: bool,
         is_bosh: bool,
-        guard: HttpConnectionGuard,
+        permit: ConnectionPermit,
     ) -> io::Result<Self> {
-        Ok(Self { transport: transport.detach()?, read, address, is_proxied, is_bosh, guard })
+        Ok(Self { transport: transport.detach()?, read, address, is_proxied, is_bosh, permit })
     }
 
     /// The client's address, even behind a proxy.
@@ -61,7 +62,12 @@ impl DetachedHttpConnection {
     /// The system call failed, and the connection is lost.
     pub fn attach(self) -> io::Result<HttpConnection> {
         let transport = self.transport.attach()?;
-        Ok(HttpConnection { transport, read: self.read, position: 0, _guard: self.guard })
+        Ok(HttpConnection {
+            transport,
+            read: self.read,
+            position: 0,
+            silence: SilenceWatch::new(self.permit),
+        })
     }
 }
 
@@ -73,7 +79,8 @@ impl AsyncRead for HttpConnection {
     ) -> Poll<io::Result<()>> {
         let rest = self.read.get(self.position..).unwrap_or_default();
         if rest.is_empty() {
-            return self.transport.poll_read(context, buffer);
+            let result = self.transport.poll_read(context, buffer);
+            return self.silence.watch(context, result);
         }
         let chunk = rest.get(..buffer.remaining()).unwrap_or(rest);
         buffer.put_slice(chunk);
@@ -92,11 +99,16 @@ impl AsyncWrite for HttpConnection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.transport.poll_write(context, bytes)
+        let result = self.transport.poll_write(context, bytes);
+        self.silence.watch(context, result)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.transport.poll_flush(context)
+        match self.transport.poll_flush(context) {
+            Poll::Pending => self.silence.watch(context, Poll::Pending),
+            // A flush without data is no activity.
+            flushed => flushed,
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

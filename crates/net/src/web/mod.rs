@@ -7,6 +7,7 @@
 mod handover;
 mod limiter;
 mod request;
+mod silence;
 
 pub use handover::{DetachedHttpConnection, HttpConnection};
 
@@ -18,7 +19,7 @@ use crate::listener::PortListener;
 use crate::proxy::TrustedProxy;
 use crate::session::{Session, SessionServices};
 use crate::transport::SessionTransport;
-use limiter::{HttpConnectionGuard, HttpConnectionLimiter};
+use limiter::HttpConnectionLimiter;
 use request::FirstHttpRequest;
 use std::future::poll_fn;
 use std::io;
@@ -26,6 +27,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
+use stentor_inbound::ConnectionPermit;
 use stentor_runtime::{ConnectionPlacement, Runtime};
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
@@ -51,9 +53,9 @@ pub struct WebAcceptor {
     forward: Box<dyn Fn(DetachedHttpConnection) + Send + Sync>,
     /// Connections whose first request has not arrived. After that, each purpose is counted separately, so that none
     /// uses up the limit of another.
-    opening: Arc<HttpConnectionLimiter>,
-    bosh: Arc<HttpConnectionLimiter>,
-    pages: Arc<HttpConnectionLimiter>,
+    opening: HttpConnectionLimiter,
+    bosh: HttpConnectionLimiter,
+    pages: HttpConnectionLimiter,
 }
 
 impl WebAcceptor {
@@ -87,9 +89,7 @@ impl WebAcceptor {
                     address is your proxy, add it to web.proxies");
                 continue;
             }
-            // All clients of a proxy share its address.
-            let Some(guard) = self.opening.admit((!is_proxy).then_some(address), self.limits.connections_max)
-            else {
+            let Some(permit) = self.opening.admit(address, is_proxy, self.limits.connections_max) else {
                 continue;
             };
             let web = Arc::clone(self);
@@ -99,7 +99,7 @@ impl WebAcceptor {
                 socket,
                 address,
                 move |socket, load| {
-                    actix_rt::spawn(async move { web.receive(socket, address, guard, load).await });
+                    actix_rt::spawn(async move { web.receive(socket, address, permit, load).await });
                 },
             );
         }
@@ -110,26 +110,24 @@ impl WebAcceptor {
         &self,
         socket: TcpStream,
         peer: IpAddr,
-        opening: HttpConnectionGuard,
+        opening: ConnectionPermit,
         load: Arc<AtomicUsize>,
     ) {
         let time = self.services.limits.load().handshake_timeout;
-        let Ok(Ok((transport, read))) = timeout(time, self.read_head(socket)).await else { return };
+        let head = opening.eviction().clone().or_run(self.read_head(socket));
+        let Ok(Some(Ok((transport, read)))) = timeout(time, head).await else { return };
         let address = request::client_address(&read, peer, &self.proxies);
         let is_proxied = !self.proxies.is_empty();
         drop(opening);
         match request::read(&read, is_proxied) {
             request @ (FirstHttpRequest::Bosh | FirstHttpRequest::Other) => {
                 let is_bosh = request == FirstHttpRequest::Bosh;
-                // A proxy that does not name its clients has no per-address limit.
-                let client =
-                    Some(address).filter(|address| !TrustedProxy::is_trusted(&self.proxies, *address));
-                let Some(guard) = self.admit(is_bosh, client) else {
+                let Some(permit) = self.admit(is_bosh, address) else {
                     reject(transport, request::TOO_MANY).await;
                     return;
                 };
                 let connection =
-                    DetachedHttpConnection::new(transport, read, address, is_proxied, is_bosh, guard);
+                    DetachedHttpConnection::new(transport, read, address, is_proxied, is_bosh, permit);
                 match connection {
                     Ok(connection) => (self.forward)(connection),
                     Err(error) => tracing::warn!(
@@ -153,12 +151,15 @@ impl WebAcceptor {
     }
 
     /// Counts a connection that the HTTP server will serve. `None` if a limit is reached.
-    fn admit(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<HttpConnectionGuard> {
+    fn admit(&self, is_bosh: bool, address: IpAddr) -> Option<ConnectionPermit> {
+        // A proxy that does not name its clients has no per-address limit.
+        let is_proxy = TrustedProxy::is_trusted(&self.proxies, address);
         if is_bosh {
             let streams = self.services.addresses.streams().min(self.limits.bosh_sessions_max);
-            self.bosh.admit(client, self.limits.connections_max + BOSH_CONNECTIONS_PER_STREAM * streams)
+            let total_max = self.limits.connections_max + BOSH_CONNECTIONS_PER_STREAM * streams;
+            self.bosh.admit_request(address, is_proxy, total_max)
         } else {
-            self.pages.admit(client, self.limits.connections_max)
+            self.pages.admit_request(address, is_proxy, self.limits.connections_max)
         }
     }
 

@@ -6,7 +6,7 @@ use super::ServiceNode;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::Hosts;
-use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, NodeConfig, NodeRecord, OwnerRelation};
+use stentor_entity_core::node_model::{AccessModel, NodeConfig, OwnerRelation};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{self, RosterRelations, WatchRosterRelations, WatchedContact};
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -45,7 +45,7 @@ impl ServiceNode {
 
     /// True if an owner's roster decides who may read.
     pub(super) fn depends_on_roster(&self) -> bool {
-        depends_on_roster(&self.node)
+        depends_on_roster(&self.node.config)
     }
 
     /// Subscribers without an affiliation.
@@ -57,9 +57,10 @@ impl ServiceNode {
         unaffiliated_subscribers.map(|(jid, _)| jid.clone()).collect()
     }
 
-    /// The account whose roster decides.
+    /// The account whose roster decides: the first owner on this server.
     pub(super) fn roster_owner(&self) -> Option<BareJid> {
-        roster_owner(&self.node, &self.hosts)
+        let mut owners = self.owners().filter_map(|owner| BareJid::parse(owner).ok());
+        owners.find(|owner| has_local_roster(owner, &self.hosts))
     }
 
     /// Asks how an owner's roster lists all subscribers without an affiliation.
@@ -142,14 +143,12 @@ impl ServiceNode {
     }
 }
 
-/// True if an owner's roster decides who may read this node.
-pub(super) fn depends_on_roster(node: &NodeRecord) -> bool {
-    matches!(node.config.access_model(), AccessModel::Presence | AccessModel::Roster)
+/// True if an owner's roster decides who may read a node with this configuration.
+pub(super) fn depends_on_roster(config: &NodeConfig) -> bool {
+    matches!(config.access_model(), AccessModel::Presence | AccessModel::Roster)
 }
 
-/// The first owner of this node with an account on this server.
-pub(super) fn roster_owner(node: &NodeRecord, hosts: &Hosts) -> Option<BareJid> {
-    let owners = node.affiliations().filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner);
-    let mut owners = owners.filter_map(|(owner, _)| BareJid::parse(owner).ok());
-    owners.find(|owner| matches!(hosts.entity_of(&owner.to_jid()), Some(EntityKey::User(_))))
+/// True if this owner has an account on this server, whose roster can decide.
+pub(super) fn has_local_roster(owner: &BareJid, hosts: &Hosts) -> bool {
+    matches!(hosts.entity_of(&owner.to_jid()), Some(EntityKey::User(_)))
 }

@@ -37,7 +37,7 @@ impl ServiceNode {
             let is_last =
                 before == Some(NodeAffiliation::Owner) && affiliation != before && self.owners().count() == 1;
             let mut is_rejected = is_last || !can_become(before, affiliation);
-            if !is_rejected && let Err(full) = self.node.set_affiliation(who.as_str(), affiliation) {
+            if !is_rejected && let Err(full) = self.set_affiliation(&who, affiliation, effects) {
                 limit = Some(full);
                 is_rejected = true;
             }
@@ -51,6 +51,18 @@ impl ServiceNode {
         self.put_node(effects);
         self.check_roster_owner(request.now, roster_owner, effects);
         self.respond_to_changes(request, "affiliation", &rejected, limit, effects)
+    }
+
+    /// Gives a person an affiliation, if the node has the capacity, or takes it away. The caller stores the node's record.
+    pub(super) fn set_affiliation(
+        &mut self,
+        who: &BareJid,
+        affiliation: Option<NodeAffiliation>,
+        effects: &mut Effects,
+    ) -> Result<(), PubSubError> {
+        self.node.check_affiliation_capacity(self.hosts.level, [(who.as_str(), affiliation)])?;
+        self.node.put_affiliation(who.as_str(), affiliation, effects);
+        Ok(())
     }
 
     /// Adapts a person's subscriptions to their affiliation (8.7, note).
@@ -79,23 +91,26 @@ impl ServiceNode {
 
     /// An account was removed. Deletes its relations with the node, because another person may take the name later.
     /// If the account was the last owner, the node is deleted.
-    pub(super) fn on_account_removed(&mut self, now: Now, who: &BareJid, effects: &mut Effects) {
+    pub(super) fn on_account_removed(
+        &mut self,
+        now: Now,
+        who: &BareJid,
+        keeps_node: bool,
+        effects: &mut Effects,
+    ) {
         let own: Vec<Jid> = self.subscribers.for_user(who).map(|(jid, _)| jid.clone()).collect();
         for jid in &own {
             self.subscribers.remove(jid, effects);
             self.notify_owners(now, jid, "none", effects);
         }
-        let has_owner = |node: &NodeRecord| {
-            node.affiliations().any(|(_, affiliation)| affiliation == NodeAffiliation::Owner)
-        };
+        let has_owner = |node: &NodeRecord| node.owners().next().is_some();
         let had_owner = has_owner(&self.node);
         let roster_owner = self.roster_owner();
-        if self.node.affiliation(who.as_str()).is_some()
-            && self.node.set_affiliation(who.as_str(), None).is_ok()
-        {
+        if self.node.affiliation(who.as_str()).is_some() {
+            self.node.put_affiliation(who.as_str(), None, effects);
             self.put_node(effects);
         }
-        if had_owner && !has_owner(&self.node) {
+        if had_owner && !has_owner(&self.node) && !keeps_node {
             self.delete(now, None, effects);
         } else if roster_owner.as_ref() == Some(who) {
             self.check_roster_owner(now, None, effects);

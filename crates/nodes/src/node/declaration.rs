@@ -2,11 +2,11 @@
 //! that changes nothing writes and sends nothing.
 
 use super::ServiceNode;
-use super::access::{depends_on_roster, roster_owner};
+use super::access::{depends_on_roster, has_local_roster};
 use super::load::DEFAULTS;
 use super::subscribers::NodeSubscription;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, FormatChange, Now};
 use stentor_entity_core::node_model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError};
 use stentor_entity_core::protocol::declarations::UserCreatedPolicy;
 use stentor_entity_core::protocol::node_commands::{NodeDeclaration, NodeDeclared};
@@ -56,19 +56,24 @@ impl ServiceNode {
             self.finish_creation(now, service.as_str(), true, effects);
         }
         // The people come first, so that a stricter access model ends no subscription of theirs.
-        let mut changed = self.apply_affiliations(now, &plan.people, effects)?;
+        let mut changed = self.apply_affiliations(now, &plan.people, effects);
         self.apply_config(now, plan.config, effects);
-        for jid in &plan.removed_devices {
-            if self.subscribers.get(jid).is_some() {
-                self.resolve_subscription(now, jid, false, effects);
+        for device in &plan.removed_devices {
+            for jid in self.tagged_with(device).iter().chain([device]) {
+                if self.subscribers.get(jid).is_some() {
+                    self.resolve_subscription(now, jid, false, effects);
+                }
             }
         }
         for jid in &plan.subscribers {
             if self.subscribers.get(jid).is_none() {
-                self.put_subscription(jid, NodeSubscription::new(true, None)?, effects);
+                self.put_subscription(now, jid, NodeSubscription::new(true, None)?, effects);
                 self.notify_owners(now, jid, "subscribed", effects);
                 self.send_last(jid, effects);
+                self.announce_if_temporary(now, jid, effects);
                 changed.insert(jid.to_bare());
+            } else {
+                self.renew_subscription(now, jid, effects);
             }
         }
         self.report_users(now, Vec::from_iter(changed), effects);
@@ -89,7 +94,7 @@ impl ServiceNode {
         (is_of_user && !is_named).then(|| creation.by.to_string())
     }
 
-    /// Tries the declaration on a copy of the node's record, or with `is_new` on an empty one.
+    /// Checks the declaration against the node, or with `is_new` against an empty one.
     fn plan_declaration(
         &self,
         declaration: &NodeDeclaration,
@@ -107,21 +112,26 @@ impl ServiceNode {
         let subscribers = parse_addresses(&declaration.subscribers)?;
         let removed_devices = parse_addresses(&declaration.removed_devices)?;
 
-        let mut node = if is_new {
-            NodeRecord::new(NodeConfig::for_host(NodeHost::Service, &[DEFAULTS, DECLARED_DEFAULTS].concat()))
-        } else {
-            self.node.clone()
-        };
-        node.config = node.config.with_values(&declaration.options).map_err(PubSubError::from)?;
-        for (who, affiliation) in removals_first(&people) {
-            node.set_affiliation(who.as_str(), affiliation)?;
+        let new_node =
+            NodeRecord::new(NodeConfig::for_host(NodeHost::Service, &[DEFAULTS, DECLARED_DEFAULTS].concat()));
+        let node = if is_new { &new_node } else { &self.node };
+        let config = node.config.with_values(&declaration.options).map_err(PubSubError::from)?;
+        if config.reports_outcomes() {
+            let allowed = self.hosts.level.require(FormatChange::NotificationOutcomes, "report_outcomes");
+            allowed.map_err(|error| {
+                StanzaError::new(StanzaCondition::NotAcceptable).with_text(error.to_string())
+            })?;
         }
-        if depends_on_roster(&node) && roster_owner(&node, &self.hosts).is_none() {
+        let changes = people.iter().map(|(who, affiliation)| (who.as_str(), *affiliation));
+        node.check_affiliation_capacity(self.hosts.level, changes)?;
+        if depends_on_roster(&config)
+            && !owners_after(node, &people).iter().any(|owner| has_local_roster(owner, &self.hosts))
+        {
             let text = "this access model follows the roster of an owner; name an account of this server in `owners`";
             return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
         }
         self.subscribers.check_capacity_for_all(&self.hosts, &subscribers)?;
-        Ok(DeclarationPlan { config: node.config, people, subscribers, removed_devices })
+        Ok(DeclarationPlan { config, people, subscribers, removed_devices })
     }
 
     /// Sets the affiliations, and adapts the subscriptions to them. Returns the people whose affiliation has changed.
@@ -130,12 +140,12 @@ impl ServiceNode {
         now: Now,
         people: &BTreeMap<BareJid, Option<NodeAffiliation>>,
         effects: &mut Effects,
-    ) -> Result<BTreeSet<BareJid>, PubSubError> {
+    ) -> BTreeSet<BareJid> {
         let roster_owner = self.roster_owner();
         let mut changed = BTreeSet::new();
         for (who, affiliation) in removals_first(people) {
             if self.node.affiliation(who.as_str()) != affiliation {
-                self.node.set_affiliation(who.as_str(), affiliation)?;
+                self.node.put_affiliation(who.as_str(), affiliation, effects);
                 changed.insert(who.clone());
             }
             if affiliation.is_some() {
@@ -151,8 +161,16 @@ impl ServiceNode {
             self.put_node(effects);
             self.check_roster_owner(now, roster_owner, effects);
         }
-        Ok(changed)
+        changed
     }
+}
+
+/// The owners of a node after these changes.
+fn owners_after(node: &NodeRecord, people: &BTreeMap<BareJid, Option<NodeAffiliation>>) -> Vec<BareJid> {
+    let current = node.owners().filter_map(|owner| BareJid::parse(owner).ok());
+    let unchanged = current.filter(|owner| !people.contains_key(owner));
+    let named = people.iter().filter(|(_, affiliation)| **affiliation == Some(NodeAffiliation::Owner));
+    unchanged.chain(named.map(|(owner, _)| owner.clone())).collect()
 }
 
 fn parse_addresses(addresses: &[String]) -> Result<BTreeSet<Jid>, PubSubError> {

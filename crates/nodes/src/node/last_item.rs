@@ -6,7 +6,6 @@
 use super::ServiceNode;
 use super::read::NodeQuery;
 use super::responses::NodeResponse;
-use super::subscribers::with_gap_notice;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, EntityEvent, EntityKey, LogId, Now};
 use stentor_entity_core::node_model::item::ItemRecord;
@@ -126,7 +125,7 @@ impl ServiceNode {
             return;
         }
         let event = event::published(&self.name, id, item, &self.node.config, self.first_owner());
-        let metadata = self.metadata(item.at, item.by.as_deref(), false);
+        let metadata = self.metadata(item.at, item.by.as_deref());
         let mut stanza = self.notification(now, &event, metadata);
         xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
         // A relay confirms the notifications that it keeps in its backlog, so only it knows whether any still wait.
@@ -135,21 +134,13 @@ impl ServiceNode {
             if !self.is_subscribed(&to.to_bare()) {
                 continue;
             }
-            let mut last = self.subscribers.with_giver(&to, stanza.clone());
+            let last = self.subscribers.with_giver(&to, stanza.clone());
             match self.relay_of(&to) {
                 Some(relay) if may_have_backlog => {
                     let relayed = last.with_to(relay.jid()).with(&RelayedLastItem { to }.to_element());
                     effects.send(relay, EntityEvent::Relay(relayed));
                 }
-                _ => {
-                    // The gap stays recorded, because nobody confirms a last item.
-                    if self.node.config.is_durable()
-                        && let Some(subscription) = self.subscribers.for_client(&to).next()
-                    {
-                        last = with_gap_notice(last, subscription);
-                    }
-                    self.hosts.send(last.with_to(to), effects);
-                }
+                _ => self.hosts.send(last.with_to(to), effects),
             }
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn default_config() -> NodeConfig {
 pub(super) fn queries() -> Vec<StoreQuery> {
     let all = |collection, limit| StoreQuery::Records { collection, after: None, limit };
     vec![
-        all(NODE, 4),
+        all(NODE, ROWS_MAX),
         all(ITEMS, ITEMS_MAX),
         all(SUBSCRIBERS, ROWS_MAX),
         all(SEEN, SENDERS_LOADED_MAX),
@@ -83,6 +83,7 @@ impl ServiceNode {
         if let Some(node) = record("node").and_then(|record| NodeRecord::parse(&record.value)) {
             self.node = node;
         }
+        self.node.recover_overflow(&node);
         for (header, position) in items.iter().filter_map(|record| parse_header(&self.name, record)) {
             self.items.insert(position, header);
         }
@@ -128,7 +129,7 @@ impl ServiceNode {
         let config = form.map_or(Ok(config.clone()), |form| config.submit(NodeHost::Service, form))?;
         self.discard_import(now, effects);
         self.node = NodeRecord::new(config);
-        self.node.set_affiliation(who.as_str(), Some(NodeAffiliation::Owner))?;
+        self.node.put_affiliation(who.as_str(), Some(NodeAffiliation::Owner), effects);
         let is_by_operator = self.hosts.is_operator_request(request.stanza);
         self.finish_creation(now, who.as_str(), is_by_operator, effects);
         self.report_users(now, [who.clone()], effects);
@@ -152,14 +153,22 @@ impl ServiceNode {
         self.report_listing(now, effects);
     }
 
+    /// Stores that notifications may wait, although the node makes no durable ones any more.
+    pub(super) fn record_was_durable(&mut self, effects: &mut Effects) {
+        if let Some(creation) = &mut self.creation {
+            creation.was_durable = true;
+            effects.put(NODE, CREATION_RECORD, serde_json::json!(creation).to_string());
+        }
+    }
+
     /// Stores the configuration and the affiliations.
     pub(super) fn put_node(&self, effects: &mut Effects) {
         effects.put(NODE, "node", self.node.to_json());
     }
 
-    /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement. Notifications that
-    /// are in flight still arrive.
+    /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement.
     pub(super) fn delete(&mut self, now: Now, redirect: Option<&str>, effects: &mut Effects) {
+        self.withdraw_all(now, effects);
         if self.node.config.notifies_delete() {
             // 8.4.1: subscribers whose subscription is not approved are notified too.
             self.notify_all(now, &event::deleted(&self.name, redirect), effects);
@@ -170,6 +179,7 @@ impl ServiceNode {
         self.recheck.question = None;
         effects.delete(NODE, CREATION_RECORD);
         effects.delete(NODE, "node");
+        self.node.delete_overflow(effects);
         self.creation = None;
         if self.imported.take().is_some() {
             effects.delete(NODE, IMPORT_RECORD);

@@ -29,12 +29,15 @@ mod recheck;
 mod relation;
 mod relay;
 mod relay_backlog;
+mod remote_queues;
 mod requests;
 mod responses;
 mod submitted;
 mod subscribe;
 mod subscribers;
+mod temporary;
 mod transfer;
+mod withdrawal;
 
 use dedup::ItemlessPublications;
 use expiry::NodeExpiry;
@@ -56,12 +59,12 @@ use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::{RETRY_TIMER, ReliableDelivery};
 use stentor_entity_core::directory::ParkedResponses;
 use stentor_entity_core::node_model::records::NodeCreationRecord;
-use stentor_entity_core::node_model::{NodeAffiliation, NodeRecord, address, shards};
+use stentor_entity_core::node_model::{NodeRecord, address, shards};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{self, NodeUserRemoval, WakeNode};
 use stentor_entity_core::state::PendingQueries;
 use stentor_transfer::ImportBatch;
-use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaErrorType, StanzaKind};
 use subscribers::SubscriptionTable;
 
 pub(crate) use load::default_config;
@@ -255,8 +258,16 @@ impl ServiceNode {
     /// It is decided once, and each retransmission gets the same outcome.
     fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
+        if matches!(name.sender, EntityKey::Node(_))
+            && address::node_of_relay(name.sender.jid()).as_ref() == Some(self.key.jid())
+        {
+            // A relay returns a notification that an account has refused. A duplicate gives an event with the same id.
+            self.delivery.report_unstored(now, &self.hosts, &stanza, false, effects);
+            return self.delivery.confirm(name, ForwardOutcome::Accepted, effects);
+        }
         let is_report = nodes::RosterRelations::is_in(&stanza);
-        let is_removal = NodeUserRemoval::is_in(&stanza);
+        let removal = NodeUserRemoval::from_stanza(&stanza);
+        let is_removal = removal.is_some();
         if self.creation.is_none() {
             // The outcome for a node that does not exist is always the same, so it need not be remembered.
             let outcome = if is_report || is_removal {
@@ -270,7 +281,8 @@ impl ServiceNode {
         match self.delivery.known_outcome(&name, previous) {
             Some(outcome) => self.delivery.confirm(name, outcome, effects),
             None if is_removal => {
-                self.on_account_removed(now, name.sender.jid(), effects);
+                let keeps_node = removal.is_some_and(|removal| removal.keeps_node);
+                self.on_account_removed(now, name.sender.jid(), keeps_node, effects);
                 if self.creation.is_some() {
                     self.delivery.record_outcome(&name, previous, &ForwardOutcome::Accepted, effects);
                 }
@@ -306,9 +318,12 @@ impl ServiceNode {
                     self.delivery.reject_message(now, &self.hosts, stanza, error, exists, effects);
                 }
             }
-            StanzaKind::Presence => self.on_subscriber_available(stanza, effects),
+            StanzaKind::Presence => self.on_subscriber_presence(now, stanza, effects),
             StanzaKind::Message => {
                 if let Some((from, error)) = stanza.from().zip(stanza.error()) {
+                    if error.kind != StanzaErrorType::Wait && self.is_temporary(from) {
+                        return self.drop_subscription(now, from, effects);
+                    }
                     self.on_bounce(now, from, &error, effects);
                 }
             }
@@ -321,8 +336,10 @@ impl ServiceNode {
             self.report_due(now, Some(at), effects);
             return;
         }
-        let Some(NodeUserRemoval { jid: Some(who) }) = NodeUserRemoval::from_stanza(stanza) else { return };
-        self.on_account_removed(now, &who, effects);
+        let Some(NodeUserRemoval { jid: Some(who), .. }) = NodeUserRemoval::from_stanza(stanza) else {
+            return;
+        };
+        self.on_account_removed(now, &who, false, effects);
         // An earlier node of this name may have reported elsewhere.
         let requesting_shard = shards::from_stanza(stanza);
         if requesting_shard != self.shard_for(&who) {
@@ -344,10 +361,7 @@ impl ServiceNode {
 
     /// The bare JIDs of the owners.
     fn owners(&self) -> impl Iterator<Item = &str> {
-        self.node
-            .affiliations()
-            .filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner)
-            .map(|(owner, _)| owner)
+        self.node.owners()
     }
 
     /// The owner whom items name as their publisher, if they name an owner.

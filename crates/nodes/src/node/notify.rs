@@ -5,9 +5,10 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, FormatChange, ForwardConfirmation, Now};
 use stentor_entity_core::UserLimits;
-use stentor_entity_core::node_model::{AccessModel, PubSubError, address, event, shards};
+use stentor_entity_core::node_model::notification::{NotificationOutcome, NotificationSubject};
+use stentor_entity_core::node_model::{AccessModel, PubSubError, address, event, gap, shards};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{
     self, NodeListingUpdate, NodeUserRights, NodeUserUpdates, NotificationMetadata, RelayFanout,
@@ -22,13 +23,13 @@ const OUTBOX_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Settled entries that may stay in the log until the next write, and for how many milliseconds.
 const SETTLED_MAX: usize = 256;
 const SETTLE_DELAY: u64 = 2_000;
-/// Forwards that all relays of a node have in flight together, and at least one each. It is the budget of this
+/// Forwards that a node and its relays have in flight together, and at least one each. It is the budget of this
 /// background work: a chat message waits behind so many in the mailboxes, and in the database.
 const IN_FLIGHT_MAX: usize = 64;
 /// People in one report to the service.
 const USERS_PER_REPORT_MAX: usize = 500;
 
-fn outbox_limits() -> UserLimits {
+pub(super) fn outbox_limits() -> UserLimits {
     UserLimits { outbox_max: OUTBOX_MAX, outbox_bytes_max: OUTBOX_BYTES_MAX, ..UserLimits::default() }
 }
 
@@ -67,22 +68,23 @@ impl ServiceNode {
         publisher: Option<&str>,
         effects: &mut Effects,
     ) {
-        let metadata = self.metadata(now.unix, publisher, self.node.config.wakes_subscribers());
+        let wakes = self.node.config.wakes_subscribers();
+        let reports_outcome = self.node.config.reports_outcomes()
+            && self.hosts.level.allows(FormatChange::NotificationOutcomes);
+        let metadata = self.metadata(now.unix, publisher);
+        let metadata = metadata.map(|metadata| NotificationMetadata { wakes, reports_outcome, ..metadata });
         self.broadcast(now, event, metadata, false, effects);
     }
 
     /// The metadata for a notification of an item that was published at the time `at`. `None` if it will not wait.
-    pub(super) fn metadata(
-        &self,
-        at: u64,
-        publisher: Option<&str>,
-        wakes: bool,
-    ) -> Option<NotificationMetadata> {
+    pub(super) fn metadata(&self, at: u64, publisher: Option<&str>) -> Option<NotificationMetadata> {
         let config = &self.node.config;
         config.is_durable().then(|| NotificationMetadata {
             publisher: publisher.map(Into::into),
             expires_at: config.expiry().map(|lifetime| at.saturating_add(lifetime)),
-            wakes,
+            wakes: false,
+            reports_outcome: false,
+            end: None,
         })
     }
 
@@ -131,41 +133,50 @@ impl ServiceNode {
             return;
         }
         let is_durable = self.node.config.is_durable();
-        let outbox = outbox_limits();
         let stanza = self.notification(now, event, metadata);
         // The publisher also gets a response.
         effects.reserve(self.subscribers.direct().len() + 1);
         let mut kept = Vec::new();
-        let mut gaps = Vec::new();
+        let mut remote = Vec::new();
+        let mut unroutable = Vec::new();
         for (jid, subscription) in
             self.subscribers.direct().filter(|(_, subscription)| is_for_all || subscription.is_notified())
         {
-            let Some(target) = subscription.key.clone() else { continue };
             let stanza = self.subscribers.with_giver(jid, stanza.clone().with_to(jid.clone()));
-            if !is_durable {
-                effects.send(target, EntityEvent::Relay(stanza));
-                continue;
-            }
-            // A local account decides itself whether it has room. An unreachable server must not stop the node.
-            let is_remote = matches!(target, EntityKey::Domain(_));
-            // The event for all is the node's deletion. No later notification could report that it was left out.
-            let is_left_out = is_remote && !is_for_all && self.delivery.is_full(&outbox, &target);
-            if is_remote && is_left_out != subscription.has_gap {
-                gaps.push((jid.clone(), is_left_out));
-            }
-            if !is_left_out {
-                kept.push((target, with_gap_notice(stanza, subscription)));
+            match subscription.key.clone() {
+                None => unroutable.push(stanza),
+                Some(target) if !is_durable => effects.send(target, EntityEvent::Relay(stanza)),
+                Some(target @ EntityKey::Domain(_)) => remote.push((target, stanza)),
+                // A local account decides itself what it keeps.
+                Some(target) => kept.push((target, with_gap_notice(stanza, subscription))),
             }
         }
-        for (jid, has_gap) in gaps.iter() {
-            self.subscribers.set_gap(jid, *has_gap, effects);
+        for stanza in &unroutable {
+            self.delivery.report_unstored(now, &self.hosts, stanza, false, effects);
         }
-        self.delivery.post_all(now, kept, effects);
+        // The event for all is the node's deletion. No later notification could report that it was left out.
+        if !is_for_all {
+            remote = self.admit_remote(now, remote, effects);
+        }
+        kept.append(&mut remote);
+        self.fan_out(now, kept, stanza, is_for_all, effects);
+    }
+
+    /// Sends the addressed messages in `direct` reliably, and has the relays pass `stanza` on to their subscribers.
+    pub(super) fn fan_out(
+        &mut self,
+        now: Now,
+        direct: Vec<(EntityKey, Stanza)>,
+        stanza: Stanza,
+        is_for_all: bool,
+        effects: &mut Effects,
+    ) {
+        let window = (IN_FLIGHT_MAX / (1 + self.subscribers.relays().count())).max(1);
+        self.delivery.post_windowed(now, direct, window, effects);
         if self.subscribers.has_relays() {
             self.sync_relays(now, effects);
             let relays: Vec<u16> = self.subscribers.relays().collect();
-            let window = (IN_FLIGHT_MAX / relays.len()).max(1) as u16;
-            let stanza = stanza.with(&RelayFanout { is_for_all, window }.to_element());
+            let stanza = stanza.with(&RelayFanout { is_for_all, window: window as u16 }.to_element());
             for relay in relays {
                 self.post_to_relay(now, relay, stanza.clone(), effects);
             }
@@ -202,29 +213,26 @@ impl ServiceNode {
         self.delivery.post(now, target, stanza, effects);
     }
 
-    /// Removes the notifications of a publisher's items that wait for other servers, and those that have arrived. The
-    /// others are about to reach their accounts, where an erasure finds them.
-    pub(super) fn withdraw_remote_notifications(&mut self, now: Now, publisher: &str, effects: &mut Effects) {
-        let withdrawn = self.delivery.outbox_entries().filter(|entry| {
-            matches!(entry.target, EntityKey::Domain(_))
-                && NotificationMetadata::is_published_by(entry.stanza, publisher)
-        });
-        for id in withdrawn.map(|entry| entry.id).collect::<Vec<_>>() {
-            self.delivery.remove_rejected(id);
-            effects.remove(id);
-        }
-        self.settle(now, effects);
-    }
-
     /// Removes refused messages from the log.
     pub(super) fn remove_rejected(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, stanza, error)) = self.delivery.first_rejected() {
             // An undeliverable error says nothing about its recipient's subscription.
             let to = if stanza.is_error() { None } else { stanza.to().cloned() };
             let names_giver = MessageAuthor::is_in(stanza);
+            let stanza = stanza.clone();
             let error = error.clone();
+            // The queue for another server does not know what it has sent on an earlier connection.
+            let may_have_arrived = self
+                .delivery
+                .outbox_entry(id)
+                .is_some_and(|entry| matches!(entry.target, EntityKey::Domain(_)));
             self.delivery.remove_rejected(id);
             effects.remove(id);
+            if let Some(outcome) = NotificationOutcome::from_refusal(&error) {
+                self.delivery.report_outcome(now, &self.hosts, &stanza, outcome, may_have_arrived, effects);
+                continue;
+            }
+            self.delivery.report_unstored(now, &self.hosts, &stanza, may_have_arrived, effects);
             let Some(to) = to else { continue };
             if names_giver {
                 self.subscribers.forget_giver(&to);
@@ -240,8 +248,8 @@ impl ServiceNode {
     }
 
     /// Ends a subscription without a notice to the subscriber.
-    fn drop_subscription(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
-        if self.subscribers.remove(jid, effects).is_some() {
+    pub(super) fn drop_subscription(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
+        if self.revoke_subscription(now, jid, effects) {
             self.notify_owners(now, jid, "none", effects);
             self.report_users(now, [jid.to_bare()], effects);
         }
@@ -249,7 +257,6 @@ impl ServiceNode {
 
     /// Handles the confirmation of a reliable message.
     pub(super) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
-        let is_local = matches!(confirmation.target, EntityKey::User(_));
         let target = confirmation.target.clone();
         let id = confirmation.id;
         self.notify_after_late_report(now, &confirmation, effects);
@@ -258,13 +265,26 @@ impl ServiceNode {
         {
             if let Some(updates) = RelaySubscriberUpdates::from_stanza(&stanza) {
                 self.subscribers.confirm_leaving(&updates);
+                self.withdraw_after_relay(now, &updates, effects);
             }
             if MessageAuthor::is_in(&stanza) {
                 self.subscribers.forget_giver(to);
             }
             self.subscribers.record_delivery(to, true);
-            if is_local && stanza.has_child("body", ns::CLIENT) {
+            if gap::reported(&stanza).is_some() {
                 self.subscribers.on_gap_reported(to, id, effects);
+            }
+            if let EntityKey::Domain(domain) = &target
+                && NotificationMetadata::is_reported(&stanza)
+            {
+                let is_component = self.hosts.components.contains_key(domain.as_str());
+                let outcome = if is_component {
+                    NotificationOutcome::Delivered
+                } else {
+                    NotificationOutcome::Forwarded
+                };
+                self.delivery.report_outcome(now, &self.hosts, &stanza, outcome, true, effects);
+                self.settle(now, effects);
             }
         }
         self.remove_rejected(now, effects);
@@ -284,17 +304,32 @@ impl ServiceNode {
         }
         let is_temporary = error.kind == StanzaErrorType::Wait;
         let is_local = matches!(self.hosts.entity_or_host(to), Some(EntityKey::User(_)));
-        if is_temporary && self.node.config.is_durable() {
-            self.subscribers.set_gap(to, true, effects);
+        let is_gone =
+            !is_temporary && matches!(error.condition, StanzaCondition::Gone | StanzaCondition::ItemNotFound);
+        // A local account that refuses a notification for good does not exist, or does not want it.
+        if self.node.config.is_durable() && !is_gone && (is_temporary || !is_local) {
+            self.record_gap(now, to, effects);
         }
         if is_temporary && is_local {
             return;
         }
-        if !is_temporary && matches!(error.condition, StanzaCondition::Gone | StanzaCondition::ItemNotFound) {
+        if is_gone {
             self.drop_subscription(now, to, effects);
         } else if self.subscribers.record_delivery(to, false) {
             self.resolve_subscription(now, to, false, effects);
         }
+    }
+
+    /// Notes that a subscriber has missed a notification. A later one reports that. A local account then emits the event.
+    pub(super) fn record_gap(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
+        let is_new_and_remote = self.subscribers.get(jid).is_some_and(|subscription| {
+            !subscription.has_gap && matches!(subscription.key, Some(EntityKey::Domain(_)))
+        });
+        if is_new_and_remote {
+            let subject = NotificationSubject::of_subscription(self.address(), &self.name, jid.clone());
+            self.delivery.emit_gap(now, &self.hosts, &subject, effects);
+        }
+        self.subscribers.set_gap(jid, true, effects);
     }
 
     /// Removes settled entries from the log.

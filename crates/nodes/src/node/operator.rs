@@ -108,7 +108,10 @@ impl ServiceNode {
     }
 
     fn list_items(&self, request: &ListNodeItems) -> NodeItemIds {
-        let mut older = self.items.before(request.before.unwrap_or(u64::MAX)).rev();
+        let period = request.since.unwrap_or(0)..request.until.unwrap_or(u64::MAX);
+        // Times need not rise with positions, as after an import or a change of the clock. So each header is checked.
+        let older = self.items.before(request.before.unwrap_or(u64::MAX)).rev();
+        let mut older = older.filter(|(_, header)| period.contains(&header.at));
         let sizes =
             older.clone().take(request.limit).map(|(_, header)| entry_size(&[&header.id]) + header.size);
         let page: Vec<_> = older.by_ref().take(count_fitting(sizes).max(1)).collect();

@@ -8,7 +8,7 @@ use stentor_entity_core::node_model::{NodeConfig, NodeHost, PubSubError, event, 
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::SubmittedForm;
 use stentor_xml::{ElementBuilder, ElementRef as Xml};
-use stentor_xmpp::{BareJid, IqType, StanzaCondition, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, StanzaCondition, ns};
 
 impl ServiceNode {
     /// Handles a request that only owners may send.
@@ -37,6 +37,7 @@ impl ServiceNode {
                     return Err(PubSubError::Unsupported("persistent-items").into());
                 }
                 self.purge_items(effects);
+                self.withdraw_all(request.now, effects);
                 if self.node.config.notifies() {
                     // 8.5.2: one notification for all items.
                     self.notify(request.now, &event::node_event(&self.name, "purge"), effects);
@@ -68,6 +69,9 @@ impl ServiceNode {
             return;
         }
         self.put_node(effects);
+        if before.is_durable() && !self.node.config.is_durable() {
+            self.record_was_durable(effects);
+        }
         let config = &self.node.config;
         let listed = |config: &NodeConfig| (config.access_model(), config.title().to_owned());
         let is_followed = config.sends_last_on_presence();
@@ -77,6 +81,12 @@ impl ServiceNode {
         if before.sends_last_on_presence() != is_followed {
             let users: BTreeSet<BareJid> = self.subscribers.users().collect();
             self.notify_presence_interest(now, users.into_iter().collect(), effects);
+        }
+        if self.node.config.has_temporary_subscriptions() && !before.has_temporary_subscriptions() {
+            let all: Vec<Jid> = self.subscribers.iter().map(|(jid, _)| jid.clone()).collect();
+            for jid in &all {
+                self.announce_if_temporary(now, jid, effects);
+            }
         }
         self.check_subscribers(now, &before, effects);
         self.shrink(now, effects);

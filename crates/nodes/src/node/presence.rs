@@ -22,16 +22,17 @@ impl ServiceNode {
         }
     }
 
-    /// A client has become available. Sends it the last item if its address or its account is subscribed.
-    pub(super) fn on_subscriber_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        if stanza.presence_type() != PresenceType::Available {
-            return;
-        }
+    /// Handles a client's presence. One that has become available gets the last item, if a subscription reaches it.
+    pub(super) fn on_subscriber_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let Some(from) = stanza.from() else {
             return;
         };
-        if self.node.config.sends_last_on_presence() {
-            self.send_last(from, effects);
+        match stanza.presence_type() {
+            PresenceType::Available if self.node.config.sends_last_on_presence() => {
+                self.send_last(from, effects)
+            }
+            PresenceType::Unavailable => self.on_subscriber_unavailable(now, from, effects),
+            _ => {}
         }
     }
 }

@@ -204,6 +204,7 @@ impl ServiceNode {
         for id in &ids {
             self.drop_item(id, effects);
         }
+        self.withdraw_items(request.now, &ids, effects);
         let must_notify = verb.attribute("notify").and_then(forms::parse_bool).unwrap_or(false);
         if must_notify || self.node.config.notifies_retract() {
             self.notify(request.now, &event::retracted(&self.name, ids), effects);

@@ -19,8 +19,11 @@ use stentor_engine::{
 };
 use stentor_entity_core::delivery::{ReliableDelivery, SEEN};
 use stentor_entity_core::node_model::address;
+use stentor_entity_core::node_model::notification::{self, NotificationOutcome};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::nodes::{RelayFanout, RelaySubscriberUpdates, RelayedLastItem};
+use stentor_entity_core::protocol::nodes::{
+    NotificationMetadata, NotificationWithdrawal, RelayFanout, RelaySubscriberUpdates, RelayedLastItem,
+};
 use stentor_entity_core::state::stored::ROWS_MAX;
 use stentor_entity_core::{Hosts, timeouts};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaErrorType};
@@ -49,6 +52,9 @@ pub struct NodeRelay {
     queued: BTreeMap<LogId, ForwardedStanza>,
     round: Option<RelayRound>,
     backlog: RelayBacklog,
+    /// The refusals of notifications with outcomes, by the ids of their reports to the node. A refusal is handled when the
+    /// node has stored the event. Until then the notification is retransmitted, so a crash loses no outcome.
+    refusals: BTreeMap<LogId, ForwardConfirmation>,
     is_unreadable: bool,
 }
 
@@ -86,6 +92,7 @@ impl Entity for NodeRelay {
             queued: BTreeMap::new(),
             round: None,
             backlog: RelayBacklog::default(),
+            refusals: BTreeMap::new(),
             is_unreadable: false,
             key,
         };
@@ -165,11 +172,8 @@ impl NodeRelay {
         let Some(RelayedLastItem { to }) = RelayedLastItem::from_stanza(&stanza) else {
             return self.hosts.reject(&stanza, StanzaCondition::ServiceUnavailable, effects);
         };
-        if self.backlog.first(&account_of(&to)).is_none() {
+        if !self.backlog.contains(&account_of(&to)) {
             RelayedLastItem::remove_from(&mut stanza);
-            if let Some(subscription) = self.subscribers.for_client(&to).next() {
-                stanza = with_gap_notice(stanza, subscription);
-            }
             self.hosts.send(stanza.with_to(to), effects);
         }
     }
@@ -202,9 +206,13 @@ impl NodeRelay {
         }
     }
 
+    /// Withdraws what a subscriber has not got yet. The subscription is removed when its revocation has its turn.
     fn revoke(&mut self, jid: &Jid, effects: &mut Effects) {
-        if self.subscribers.remove(jid, effects).is_some() {
-            self.backlog.discard(&account_of(jid), effects);
+        if let Some(subscription) = self.subscribers.get(jid).cloned()
+            && !subscription.is_revoked
+        {
+            self.subscribers.put(&self.hosts, jid, subscription.revoked(), effects);
+            self.backlog.withdraw(&account_of(jid), effects);
         }
     }
 
@@ -250,7 +258,6 @@ impl NodeRelay {
         if !round.remaining.is_empty() || !round.in_flight.is_empty() {
             return;
         }
-        round.lagging.retain(|to| self.subscribers.get(to).is_some());
         while !round.lagging.is_empty() && self.backlog.is_full() {
             let Some(subscriber) = self.backlog.evict(now, effects) else { return };
             self.subscribers.set_gap(&subscriber, true, effects);
@@ -259,8 +266,14 @@ impl NodeRelay {
         let ForwardedStanza { name, previous, stanza } = forward;
         if !lagging.is_empty() {
             let mut accounts: Vec<EntityKey> = lagging.iter().map(account_of).collect();
-            accounts.retain(|account| self.backlog.first(account).is_none());
+            accounts.retain(|account| !self.backlog.contains(account));
+            let is_revoked =
+                |to: &&Jid| self.subscribers.get(to).is_some_and(|subscription| subscription.is_revoked);
+            let revoked: Vec<EntityKey> = lagging.iter().filter(is_revoked).map(account_of).collect();
             self.backlog.push(now, name.id, stanza, lagging, effects);
+            for account in &revoked {
+                self.backlog.withdraw(account, effects);
+            }
             for account in &accounts {
                 self.send_from_backlog(account, effects);
             }
@@ -271,10 +284,12 @@ impl NodeRelay {
     fn begin_round(&mut self, mut stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(RelayFanout { is_for_all, window }) = RelayFanout::from_stanza(&stanza.stanza) {
             RelayFanout::remove_from(&mut stanza.stanza);
-            let recipients =
-                self.subscribers.iter().filter(|(_, subscription)| is_for_all || subscription.is_notified());
+            let is_durable = stanza.stanza.message_type() != MessageType::Headline;
+            let recipients = self.subscribers.iter().filter(|(_, subscription)| {
+                (is_for_all || subscription.is_notified()) && (is_durable || !subscription.is_revoked)
+            });
             let remaining: Vec<Jid> = recipients.map(|(jid, _)| jid.clone()).collect();
-            if stanza.stanza.message_type() != MessageType::Headline {
+            if is_durable {
                 let window = usize::from(window.max(1));
                 self.round = Some(RelayRound {
                     forward: stanza,
@@ -302,7 +317,8 @@ impl NodeRelay {
             for change in all {
                 if change.is_revocation() {
                     self.revoke(&change.jid, effects);
-                } else if change.has_ended {
+                }
+                if change.has_ended {
                     self.subscribers.remove(&change.jid, effects);
                 } else {
                     let had_gap = self.subscribers.get(&change.jid).is_some_and(|known| known.has_gap);
@@ -314,15 +330,22 @@ impl NodeRelay {
         self.delivery.record_and_confirm(stanza.name, stanza.previous, ForwardOutcome::Accepted, effects);
     }
 
-    /// Forwards the round's notification, if this subscription has not ended. It waits behind the account's backlog.
+    /// Forwards the round's notification. It waits behind the account's backlog. After a revocation, the account gets only
+    /// a notification whose outcome it has to report.
     fn send(&mut self, to: Jid, retries: u8, effects: &mut Effects) {
         let Some((round, subscription)) = self.round.as_mut().zip(self.subscribers.get(&to)) else { return };
         let Some(account @ EntityKey::User(_)) = subscription.key.clone() else { return };
-        if self.backlog.first(&account).is_some() {
+        if subscription.is_revoked && !NotificationMetadata::is_reported(&round.forward.stanza) {
+            return;
+        }
+        if self.backlog.contains(&account) {
             round.lagging.push(to);
             return;
         }
-        let stanza = with_gap_notice(round.forward.stanza.clone().with_to(to.clone()), subscription);
+        let mut stanza = with_gap_notice(round.forward.stanza.clone().with_to(to.clone()), subscription);
+        if subscription.is_revoked {
+            stanza = notification::ended(&stanza, NotificationOutcome::Withdrawn);
+        }
         let name = OutboxEntryId { sender: self.key.clone(), id: round.forward.name.id };
         effects.send(account.clone(), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }));
         round.in_flight.insert(account, PendingForward { to, retries, is_deferred: false });
@@ -330,9 +353,8 @@ impl NodeRelay {
 
     /// Forwards the oldest notification of an account's backlog.
     fn send_from_backlog(&self, account: &EntityKey, effects: &mut Effects) {
-        let Some((id, to, stanza)) = self.backlog.first(account) else { return };
-        let mut stanza = stanza.clone().with_to(to.clone());
-        if let Some(subscription) = self.subscribers.get(to) {
+        let Some((id, mut stanza)) = self.backlog.first(account) else { return };
+        if let Some(subscription) = stanza.to().and_then(|to| self.subscribers.get(to)) {
             stanza = with_gap_notice(stanza, subscription);
         }
         let name = OutboxEntryId { sender: self.key.clone(), id };
@@ -347,6 +369,7 @@ impl NodeRelay {
 
     /// Sends all unconfirmed forwards again. Stops waiting for accounts that have had their retries.
     fn retransmit(&mut self, effects: &mut Effects) {
+        self.refusals.clear();
         for account in self.backlog.accounts() {
             self.send_from_backlog(account, effects);
         }
@@ -372,11 +395,42 @@ impl NodeRelay {
     }
 
     fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        if confirmation.target == self.node {
+            if let Some(refusal) = self.refusals.remove(&confirmation.id) {
+                self.apply_confirmation(now, refusal, effects);
+            }
+        } else if matches!(confirmation.outcome, ForwardOutcome::Rejected(_))
+            && let Some(stanza) = self.unconfirmed(&confirmation)
+            && NotificationMetadata::is_reported(&stanza)
+        {
+            let name = OutboxEntryId { sender: self.key.clone(), id: self.delivery.next_id(now.unix) };
+            self.refusals.insert(name.id, confirmation);
+            effects.send(
+                self.node.clone(),
+                EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }),
+            );
+        } else {
+            self.apply_confirmation(now, confirmation, effects);
+        }
+    }
+
+    /// The addressed notification to which a confirmation refers. `None` if the confirmation is outdated.
+    fn unconfirmed(&self, confirmation: &ForwardConfirmation) -> Option<Stanza> {
+        if let Some((id, stanza)) = self.backlog.first(&confirmation.target) {
+            return (id == confirmation.id).then_some(stanza);
+        }
+        let round = self.round.as_ref().filter(|round| round.forward.name.id == confirmation.id)?;
+        let pending = round.in_flight.get(&confirmation.target)?;
+        Some(round.forward.stanza.clone().with_to(pending.to.clone()))
+    }
+
+    fn apply_confirmation(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         let ForwardConfirmation { id, target, outcome } = confirmation;
-        if let Some((first, to, stanza)) = self.backlog.first(&target) {
-            if first == id && matches!(outcome, ForwardOutcome::Accepted | ForwardOutcome::Rejected(_)) {
-                let to = to.clone();
-                let stanza = stanza.clone();
+        if let Some((first, stanza)) = self.backlog.first(&target) {
+            if first == id
+                && matches!(outcome, ForwardOutcome::Accepted | ForwardOutcome::Rejected(_))
+                && let Some(to) = stanza.to().cloned()
+            {
                 self.record_outcome(to, &stanza, outcome, effects);
                 self.backlog.pop(&target, effects);
                 self.backlog.record_activity(now, &target);
@@ -392,8 +446,7 @@ impl NodeRelay {
             ForwardOutcome::Deferred => {
                 round.in_flight.insert(target, PendingForward { is_deferred: true, ..pending });
             }
-            ForwardOutcome::Accepted => self.subscribers.set_gap(&pending.to, false, effects),
-            ForwardOutcome::Rejected(_) => {
+            ForwardOutcome::Accepted | ForwardOutcome::Rejected(_) => {
                 let stanza = round.forward.stanza.clone();
                 self.record_outcome(pending.to, &stanza, outcome, effects);
             }
@@ -412,6 +465,8 @@ impl NodeRelay {
                     effects.send(self.node.clone(), EntityEvent::Relay(reply));
                 }
             }
+            // A withdrawal reports no gap.
+            _ if NotificationWithdrawal::is_in(stanza) => {}
             _ => self.subscribers.set_gap(&to, false, effects),
         }
     }

@@ -6,10 +6,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Collection, Effects, EntityKey, LogId, LogRow, Now, StoredRecord};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
+use stentor_entity_core::node_model::notification::{self, NotificationOutcome};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::{NotificationMetadata, NotificationWithdrawal};
 use stentor_xmpp::{Jid, Stanza};
 
-/// One empty record for each pair of a notification and a subscriber who has not confirmed it.
+/// One record for each pair of a notification and a subscriber who has not confirmed it. It is empty, or [`WITHDRAWN`].
 pub(super) const BACKLOG: Collection = Collection("backlog");
+/// The value of a record whose subscription was revoked. From format level 8.
+const WITHDRAWN: &str = "withdrawn";
 /// Accounts with a backlog. If more do not respond, the cause is an outage, and the relay waits for its end.
 pub(super) const ACCOUNTS_MAX: usize = 100;
 /// The number of records, and the bytes of notifications, at which the backlog is full.
@@ -20,8 +25,7 @@ const SILENCE_TIMEOUT: u64 = 5 * 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct RelayBacklog {
-    /// Each notification, with the number of subscribers who lack it.
-    notifications: BTreeMap<LogId, (Stanza, usize)>,
+    notifications: BTreeMap<LogId, StoredNotification>,
     /// The queues by account. None is empty.
     queues: BTreeMap<EntityKey, AccountQueue>,
     records: usize,
@@ -29,9 +33,27 @@ pub(super) struct RelayBacklog {
 }
 
 #[derive(Debug)]
+struct StoredNotification {
+    stanza: Stanza,
+    /// The number of subscribers who lack it.
+    subscribers: usize,
+    /// False for a withdrawal, and for a notification whose outcome its account has to report.
+    is_evictable: bool,
+}
+
+/// A notification that one subscriber lacks.
+#[derive(Debug)]
+struct PendingNotification {
+    id: LogId,
+    /// The subscribed address.
+    to: Jid,
+    is_withdrawn: bool,
+}
+
+#[derive(Debug)]
 struct AccountQueue {
-    /// The notifications in order, each with the subscribed address.
-    pending: VecDeque<(LogId, Jid)>,
+    /// The notifications in order.
+    pending: VecDeque<PendingNotification>,
     /// When the queue began, or the account last showed a sign of life, on the monotonic clock.
     active_at: u64,
 }
@@ -59,7 +81,8 @@ impl RelayBacklog {
             if let Some((id, to)) = record.key.split_once(' ')
                 && let (Ok(id), Ok(to)) = (id.parse(), Jid::parse(to))
             {
-                self.enqueue(now, LogId(id), to);
+                let is_withdrawn = record.value[..] == *WITHDRAWN.as_bytes();
+                self.enqueue(now, PendingNotification { id: LogId(id), to, is_withdrawn });
             }
         }
     }
@@ -73,11 +96,19 @@ impl RelayBacklog {
         self.queues.keys()
     }
 
-    /// The oldest notification that an account lacks, with its id and the subscribed address.
-    pub(super) fn first(&self, account: &EntityKey) -> Option<(LogId, &Jid, &Stanza)> {
-        let (id, to) = self.queues.get(account)?.pending.front()?;
-        let (stanza, _) = self.notifications.get(id)?;
-        Some((*id, to, stanza))
+    /// True if this account has a backlog.
+    pub(super) fn contains(&self, account: &EntityKey) -> bool {
+        self.queues.contains_key(account)
+    }
+
+    /// The oldest notification that an account lacks, with its id. It is addressed to the subscriber.
+    pub(super) fn first(&self, account: &EntityKey) -> Option<(LogId, Stanza)> {
+        let pending = self.queues.get(account)?.pending.front()?;
+        let mut stanza = self.notifications.get(&pending.id)?.stanza.clone().with_to(pending.to.clone());
+        if pending.is_withdrawn {
+            stanza = notification::ended(&stanza, NotificationOutcome::Withdrawn);
+        }
+        Some((pending.id, stanza))
     }
 
     /// True if this account has a backlog, and has shown a sign of life recently.
@@ -105,56 +136,89 @@ impl RelayBacklog {
         self.insert(id, stanza);
         for to in subscribers {
             effects.put(BACKLOG, record_name(id, &to), "");
-            self.enqueue(now, id, to);
+            self.enqueue(now, PendingNotification { id, to, is_withdrawn: false });
         }
     }
 
-    /// Removes the oldest notification of an account. Returns the subscribed address.
-    pub(super) fn pop(&mut self, account: &EntityKey, effects: &mut Effects) -> Option<Jid> {
-        let queue = self.queues.get_mut(account)?;
-        let (id, to) = queue.pending.pop_front()?;
-        if queue.pending.is_empty() {
-            self.queues.remove(account);
-        }
-        effects.delete(BACKLOG, record_name(id, &to));
-        self.records -= 1;
-        let (stanza, subscribers) = self.notifications.get_mut(&id)?;
-        *subscribers -= 1;
-        if *subscribers == 0 {
-            self.bytes -= stanza.size();
-            self.notifications.remove(&id);
-            effects.remove(id);
-        }
-        Some(to)
+    /// Removes the oldest notification of an account.
+    pub(super) fn pop(&mut self, account: &EntityKey, effects: &mut Effects) {
+        self.remove(account, 0, effects);
     }
 
-    /// Removes all notifications of an account.
-    pub(super) fn discard(&mut self, account: &EntityKey, effects: &mut Effects) {
-        while self.pop(account, effects).is_some() {}
+    /// Removes all notifications of an account, except those whose outcome it has to report. These are marked instead.
+    pub(super) fn withdraw(&mut self, account: &EntityKey, effects: &mut Effects) {
+        let Some(mut queue) = self.queues.remove(account) else { return };
+        for mut pending in std::mem::take(&mut queue.pending) {
+            let stored = self.notifications.get(&pending.id);
+            if !stored.is_some_and(|stored| NotificationMetadata::is_reported(&stored.stanza)) {
+                self.release(&pending, effects);
+                continue;
+            }
+            if !pending.is_withdrawn {
+                pending.is_withdrawn = true;
+                effects.put(BACKLOG, record_name(pending.id, &pending.to), WITHDRAWN);
+            }
+            queue.pending.push_back(pending);
+        }
+        if !queue.pending.is_empty() {
+            self.queues.insert(account.clone(), queue);
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {
         self.records >= RECORDS_MAX || self.bytes >= BYTES_MAX
     }
 
-    /// Removes the oldest notification among the accounts that have been silent for long. Returns its subscriber.
+    /// Removes the oldest evictable notification among the accounts that have been silent for long. Returns its subscriber.
     pub(super) fn evict(&mut self, now: Now, effects: &mut Effects) -> Option<Jid> {
+        let is_evictable = |id: &LogId| self.notifications.get(id).is_some_and(|stored| stored.is_evictable);
         let silent = self.queues.iter().filter(|(_, queue)| queue.is_silent(now));
-        let (account, _) = silent.min_by_key(|(_, queue)| queue.pending.front().map(|(id, _)| *id))?;
+        let oldest = silent.filter_map(|(account, queue)| {
+            let (index, pending) =
+                queue.pending.iter().enumerate().find(|(_, pending)| is_evictable(&pending.id))?;
+            Some((pending.id, account, index))
+        });
+        let (_, account, index) = oldest.min_by_key(|(id, ..)| *id)?;
         let account = account.clone();
-        self.pop(&account, effects)
+        self.remove(&account, index, effects)
+    }
+
+    /// Removes the notification at this place in an account's queue. Returns the subscribed address.
+    fn remove(&mut self, account: &EntityKey, index: usize, effects: &mut Effects) -> Option<Jid> {
+        let queue = self.queues.get_mut(account)?;
+        let pending = queue.pending.remove(index)?;
+        if queue.pending.is_empty() {
+            self.queues.remove(account);
+        }
+        self.release(&pending, effects);
+        Some(pending.to)
+    }
+
+    /// Deletes the record of a notification that has left its queue, and its log entry if no other subscriber lacks it.
+    fn release(&mut self, pending: &PendingNotification, effects: &mut Effects) {
+        effects.delete(BACKLOG, record_name(pending.id, &pending.to));
+        self.records -= 1;
+        let Some(stored) = self.notifications.get_mut(&pending.id) else { return };
+        stored.subscribers -= 1;
+        if stored.subscribers == 0 {
+            self.bytes -= stored.stanza.size();
+            self.notifications.remove(&pending.id);
+            effects.remove(pending.id);
+        }
     }
 
     fn insert(&mut self, id: LogId, stanza: Stanza) {
         self.bytes += stanza.size();
-        self.notifications.insert(id, (stanza, 0));
+        let is_evictable =
+            !NotificationMetadata::is_reported(&stanza) && !NotificationWithdrawal::is_in(&stanza);
+        self.notifications.insert(id, StoredNotification { stanza, subscribers: 0, is_evictable });
     }
 
-    fn enqueue(&mut self, now: Now, id: LogId, to: Jid) {
-        let Some((_, subscribers)) = self.notifications.get_mut(&id) else { return };
-        *subscribers += 1;
+    fn enqueue(&mut self, now: Now, pending: PendingNotification) {
+        let Some(stored) = self.notifications.get_mut(&pending.id) else { return };
+        stored.subscribers += 1;
         self.records += 1;
         let empty = AccountQueue { pending: VecDeque::new(), active_at: now.monotonic };
-        self.queues.entry(EntityKey::User(to.to_bare())).or_insert(empty).pending.push_back((id, to));
+        self.queues.entry(EntityKey::User(pending.to.to_bare())).or_insert(empty).pending.push_back(pending);
     }
 }

@@ -2,14 +2,16 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
-use super::subscribers::{NodeSubscription, default_options, with_gap_notice};
+use super::subscribers::{NodeSubscription, default_options};
 use crate::service::{AUTHORIZATION, command_stage, command_warning};
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, EntityKey, FormatChange, Now};
 use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, PubSubError, event};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::OnlyIfTemporary;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult, StanzaResult};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaCondition, ns};
+use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaCondition, is_resource_id, ns, tag_address};
 
 /// The number of requests that are sent to an owner again at once.
 const PENDING_MAX: usize = 1_000;
@@ -17,7 +19,8 @@ const PENDING_MAX: usize = 1_000;
 impl ServiceNode {
     /// `<subscribe/>` (6.1), which may come with options (6.3.7).
     pub(super) fn subscribe(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
-        let jid = Self::subscriber(request, PubSubError::InvalidJid)?;
+        let client = Self::subscriber(request, PubSubError::InvalidJid)?;
+        let jid = self.subscribed_address(&client);
         // 6.1.3.6: a guest's account ends soon, and nobody would end its subscription.
         if stentor_xmpp::is_guest(request.requester) {
             return Err(PubSubError::Forbidden.into());
@@ -37,47 +40,109 @@ impl ServiceNode {
                 return Err(PubSubError::PendingSubscription.into());
             }
             let mut subscription = known.clone();
+            subscription.ends_with_presence = false;
             if let Some(options) = &options {
                 subscription.submit(options)?;
-                self.subscribers.put(&self.hosts, &jid, subscription.clone(), effects);
+                self.put_subscription(request.now, &jid, subscription.clone(), effects);
+            } else {
+                self.renew_subscription(request.now, &jid, effects);
             }
-            let response = self.subscribe_response(&jid, &subscription, options.is_some());
+            let mut response = self.subscribe_response(&jid, &subscription, options.is_some());
             // A device that reconnects subscribes again to get the current value. A backend only retries.
-            if self.hosts.is_operator_request(request.stanza) {
-                return Ok(response);
+            if !self.hosts.is_operator_request(request.stanza) {
+                response = self.respond_with_last(request.stanza, &client, response, effects);
             }
-            return Ok(self.respond_with_last(request.stanza, &jid, response, effects));
+            self.announce_if_temporary(request.now, &jid, effects);
+            return Ok(response);
         }
         let is_named = self.node.affiliation(request.requester.as_str()).is_some();
         let needs_approval = needs_approval && !is_named;
         if !needs_approval && !self.authorize_read(request, effects)? {
             return Ok(IqResponse::Deferred);
         }
-        self.subscribers.check_capacity(&self.hosts, &jid)?;
         if self.subscribers.has_relays() {
             self.check_outbox()?;
         }
         let subscription = NodeSubscription::new(!needs_approval, options.as_ref())?;
-        self.put_subscription(&jid, subscription.clone(), effects);
+        if !needs_approval {
+            // They may have used up the person's limit.
+            self.remove_tagged(&jid, effects);
+        }
+        self.evict_temporary(request.now, request.requester, effects);
+        self.subscribers.check_capacity(&self.hosts, &jid)?;
+        self.put_subscription(request.now, &jid, subscription.clone(), effects);
         let mut response = self.subscribe_response(&jid, &subscription, options.is_some());
         if needs_approval {
             self.request_approval(request.now, &jid, effects);
         } else {
             self.notify_owners(request.now, &jid, "subscribed", effects);
-            response = self.respond_with_last(request.stanza, &jid, response, effects);
+            response = self.respond_with_last(request.stanza, &client, response, effects);
         }
         // This comes last, so that the last item does not wait for the confirmations of these reports.
         self.report_users(request.now, [request.requester.clone()], effects);
+        self.announce_if_temporary(request.now, &jid, effects);
+        self.announce_earlier_unnamed(request.now, &jid, effects);
         Ok(response)
+    }
+
+    /// True if notifications to a tag reach this person's clients.
+    fn is_reached_by_tag(&self, jid: &Jid) -> bool {
+        self.hosts.level.allows(FormatChange::DeviceSubscriptions)
+            && matches!(self.hosts.entity_of(jid), Some(EntityKey::User(_)))
+    }
+
+    /// The address of the subscription that a client means. One with a tag subscribes under that, since the rest of its
+    /// resourcepart may change at each start.
+    fn subscribed_address(&self, client: &Jid) -> Jid {
+        match tag_address(client) {
+            Some(device) if self.subscribers.get(client).is_none() && self.is_reached_by_tag(client) => {
+                device
+            }
+            _ => client.clone(),
+        }
+    }
+
+    /// The subscriptions of single resources with the tag in this address. Before format level 8, a client got no other.
+    pub(super) fn tagged_with(&self, device: &Jid) -> Vec<Jid> {
+        if device.is_bare() || !self.is_reached_by_tag(device) {
+            return Vec::new();
+        }
+        let who = device.to_bare();
+        let own = self.subscribers.for_user(&who).map(|(jid, _)| jid);
+        own.filter(|jid| tag_address(jid).as_ref() == Some(device)).cloned().collect()
+    }
+
+    /// Ends the subscriptions that one of this address replaces, because they would get each item twice.
+    fn remove_tagged(&mut self, device: &Jid, effects: &mut Effects) {
+        for jid in &self.tagged_with(device) {
+            self.subscribers.unsubscribe(jid, effects);
+        }
+    }
+
+    /// Handles a repeated request for a subscription, without options. It asks for one that lasts.
+    pub(super) fn renew_subscription(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
+        let Some(known) = self.subscribers.get(jid) else { return };
+        let is_changed = known.ends_with_presence || known.may_be_unnamed(jid);
+        if is_changed && self.hosts.level.allows(FormatChange::DeviceSubscriptions) {
+            let mut subscription = known.clone();
+            subscription.ends_with_presence = false;
+            self.put_subscription(now, jid, subscription, effects);
+        }
     }
 
     /// Stores a subscription that may be new.
     pub(super) fn put_subscription(
         &mut self,
+        now: Now,
         jid: &Jid,
-        subscription: NodeSubscription,
+        mut subscription: NodeSubscription,
         effects: &mut Effects,
     ) {
+        if subscription.is_approved {
+            self.remove_tagged(jid, effects);
+        }
+        subscription.is_named = jid.resource().is_some_and(is_resource_id);
+        subscription.requested_at = now.unix;
         let account = self.hosts.entity_of(jid);
         if account.and_then(|account| self.delivery.last_unconfirmed(&account)).is_some() {
             self.subscribers.put_direct(&self.hosts, jid, subscription, effects);
@@ -103,8 +168,19 @@ impl ServiceNode {
 
     /// `<unsubscribe/>` (6.2).
     pub(super) fn unsubscribe(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
-        let jid = Self::subscriber(request, PubSubError::Forbidden)?;
-        self.subscribers.unsubscribe(&jid, effects).ok_or(PubSubError::NotSubscribed)?;
+        let client = Self::subscriber(request, PubSubError::Forbidden)?;
+        if OnlyIfTemporary::is_in(request.stanza) {
+            self.on_session_ended(request.now, &client, effects);
+            return Ok(IqResponse::Empty);
+        }
+        let jid = self.subscribed_address(&client);
+        self.subscribers.get(&jid).ok_or(PubSubError::NotSubscribed)?;
+        // A backend acts for a subscriber who may stay away for weeks, and whom no retraction would reach any more.
+        if self.hosts.is_operator_request(request.stanza) {
+            self.revoke_subscription(request.now, &jid, effects);
+        } else {
+            self.subscribers.unsubscribe(&jid, effects);
+        }
         self.notify_owners(request.now, &jid, "none", effects);
         self.report_users(request.now, [request.requester.clone()], effects);
         let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
@@ -115,7 +191,7 @@ impl ServiceNode {
 
     /// `<options/>` (6.3): a request for the form, or the submitted form.
     pub(super) fn options(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
-        let jid = Self::subscriber(request, PubSubError::Forbidden)?;
+        let jid = self.subscribed_address(&Self::subscriber(request, PubSubError::Forbidden)?);
         let mut subscription = self.subscribers.get(&jid).cloned().ok_or(PubSubError::NotSubscribed)?;
         if request.stanza.iq_type() == IqType::Get {
             let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
@@ -126,6 +202,7 @@ impl ServiceNode {
         if !form.is_cancelled() {
             subscription.submit(&form)?;
             self.subscribers.put(&self.hosts, &jid, subscription, effects);
+            self.announce_if_temporary(request.now, &jid, effects);
         }
         Ok(IqResponse::Empty)
     }
@@ -252,19 +329,15 @@ impl ServiceNode {
         let before = self.subscribers.get(jid).cloned();
         let state = if is_allowed { "subscribed" } else { "none" };
         let event = event::subscription(&self.name, jid.as_str(), state);
-        let mut notice = Stanza::message(MessageType::Normal).with(&event);
+        let notice = Stanza::message(MessageType::Normal).with(&event);
         if is_allowed {
             let subscription = before.map(NodeSubscription::approved);
             let Some(subscription) = subscription.or_else(|| NodeSubscription::new(true, None).ok()) else {
                 return;
             };
-            self.put_subscription(jid, subscription, effects);
-        } else if let Some(ended) = self.subscribers.remove(jid, effects)
-            && ended.has_gap
-        {
-            // No later notification can report the gap. Its text does not belong into the archive.
-            notice = with_gap_notice(notice, &ended);
-            notice.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
+            self.put_subscription(now, jid, subscription, effects);
+        } else {
+            self.revoke_subscription(now, jid, effects);
         }
         self.report_users(now, [jid.to_bare()], effects);
         let notice = self.subscribers.with_giver(jid, notice);
@@ -272,6 +345,7 @@ impl ServiceNode {
         self.notify_owners(now, jid, state, effects);
         if is_allowed {
             self.send_last(jid, effects);
+            self.announce_if_temporary(now, jid, effects);
         }
     }
 }

@@ -4,29 +4,27 @@
 use super::SUBSCRIBERS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityKey, LogId, StoredRecord};
+use stentor_engine::{Effects, EntityKey, FormatChange, LogId, StoredRecord};
 use stentor_entity_core::Hosts;
-use stentor_entity_core::node_model::{PubSubError, address};
+use stentor_entity_core::node_model::notification::NotificationSubject;
+use stentor_entity_core::node_model::{EXPIRE_WITH_PRESENCE, PubSubError, address, gap};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{RelaySubscriberUpdate, RelaySubscriberUpdates};
 use stentor_entity_core::protocol::rooms::MessageAuthor;
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_entity_core::state::stored;
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Jid, Stanza, is_resource_id, tag_address};
 
 /// Subscriptions of one node.
 const SUBSCRIBERS_MAX: usize = 100_000;
 /// Subscriptions that the node notifies itself, without a relay.
 const DIRECT_MAX: usize = 10_000;
 /// Subscriptions of one person, each by another client.
-const PER_USER_MAX: usize = 200;
+pub(super) const PER_USER_MAX: usize = 200;
 /// Notifications in a row that a subscriber may refuse before the subscription ends (12.4).
 const REJECTIONS_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
-/// The body of the first notification after a gap.
-const GAP_NOTICE: &str = "Earlier notifications from this node were skipped, because too many were queued for you. Fetch the \
-     node's items to catch up.";
 
 /// A subscription.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,11 +33,23 @@ pub(super) struct NodeSubscription {
     /// True if an owner has approved the subscription, or no approval is needed.
     #[serde(rename = "approved")]
     pub is_approved: bool,
+    /// True if the subscriber has asked for a [temporary](super::temporary) subscription.
+    #[serde(default, rename = "temporary", skip_serializing_if = "core::ops::Not::not")]
+    pub ends_with_presence: bool,
+    /// True if its resourcepart is a device's name, although it [looks like an id](Self::may_be_unnamed).
+    #[serde(default, rename = "named", skip_serializing_if = "core::ops::Not::not")]
+    pub is_named: bool,
+    /// When it was last requested, in milliseconds since 1970 UTC. Zero if that was before the node was loaded.
+    #[serde(skip)]
+    pub requested_at: u64,
     /// True if the subscriber wants notifications.
     pub delivers: bool,
     /// True if a durable notification was left out, and the subscriber does not know yet.
     #[serde(default, rename = "gap", skip_serializing_if = "core::ops::Not::not")]
     pub has_gap: bool,
+    /// At a relay: true if the subscription has ended, and the node's earlier notifications are still being passed on.
+    #[serde(default, rename = "revoked", skip_serializing_if = "core::ops::Not::not")]
+    pub is_revoked: bool,
     /// The relay that notifies the subscriber. It never changes, so that notifications keep their order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relay: Option<u16>,
@@ -59,8 +69,12 @@ impl NodeSubscription {
         Self {
             v: 1,
             is_approved,
+            ends_with_presence: false,
+            is_named: false,
+            requested_at: 0,
             delivers: true,
             has_gap: false,
+            is_revoked: false,
             relay: None,
             key: None,
             refused: 0,
@@ -88,15 +102,33 @@ impl NodeSubscription {
         self.is_approved && self.delivers
     }
 
+    /// True if Stentor 0.5.0 or earlier may have chosen the resourcepart of `jid`, its address. Those had no prefix.
+    pub(super) fn may_be_unnamed(&self, jid: &Jid) -> bool {
+        !self.is_named && jid.resource().is_some_and(is_resource_id)
+    }
+
     /// Returns this subscription with an owner's approval.
     pub(super) fn approved(self) -> Self {
         Self { is_approved: true, ..self }
+    }
+
+    /// Returns a relay's copy of this subscription after its revocation.
+    pub(super) fn revoked(self) -> Self {
+        Self { is_revoked: true, ..self }
     }
 
     /// Applies a submitted form. Unknown options are ignored (XEP-0004 3.1).
     pub(super) fn submit(&mut self, options: &SubmittedForm) -> Result<(), PubSubError> {
         if let Some(value) = options.value("pubsub#deliver") {
             self.delivers = forms::parse_bool(value).ok_or(PubSubError::InvalidOptions)?;
+        }
+        let (expire, presence) = EXPIRE_WITH_PRESENCE;
+        if options.values(expire).is_some() {
+            self.ends_with_presence = match options.value(expire).unwrap_or_default() {
+                "" => false,
+                value if value == presence => true,
+                _ => return Err(PubSubError::Unsupported("leased-subscription")),
+            };
         }
         Ok(())
     }
@@ -105,7 +137,13 @@ impl NodeSubscription {
     pub(super) fn to_form(&self, kind: &str) -> Element {
         let value = if self.delivers { "1" } else { "0" };
         let deliver = FormField::new("pubsub#deliver", "boolean", "Get notifications").with_value(value);
-        forms::write(kind, OPTIONS, [deliver])
+        let mut fields = vec![deliver];
+        if self.ends_with_presence {
+            let (expire, presence) = EXPIRE_WITH_PRESENCE;
+            fields
+                .push(FormField::new(expire, "text-single", "End of the subscription").with_value(presence));
+        }
+        forms::write(kind, OPTIONS, fields)
     }
 
     /// The name of its state in XML (4.2).
@@ -120,10 +158,12 @@ pub(crate) fn default_options() -> Element {
         .map_or_else(|_| forms::write("result", OPTIONS, []), |subscription| subscription.to_form("result"))
 }
 
-/// A durable notification for this subscription. It says so if earlier ones were left out.
+/// An addressed notification for this subscription. It says so if earlier ones were left out.
 pub(super) fn with_gap_notice(mut stanza: Stanza, subscription: &NodeSubscription) -> Stanza {
-    if subscription.has_gap {
-        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP_NOTICE).build());
+    if subscription.has_gap
+        && let Some(subject) = NotificationSubject::of(&stanza)
+    {
+        gap::add_headers(&mut stanza, &subject);
     }
     stanza
 }
@@ -258,9 +298,10 @@ impl SubscriptionTable {
         self.direct.get(jid).or_else(|| self.relayed.get(jid))
     }
 
-    /// The subscriptions that reach a client: that of its address, and then that of its bare address.
+    /// The subscriptions that reach a client: those of its address, of its tag, and of its bare address.
     pub(super) fn for_client(&self, jid: &Jid) -> impl Iterator<Item = &NodeSubscription> + use<'_> {
-        self.get(jid).into_iter().chain(self.get(&jid.to_bare().to_jid()))
+        let of_tag = tag_address(jid).and_then(|device| self.get(&device));
+        self.get(jid).into_iter().chain(of_tag).chain(self.get(&jid.to_bare().to_jid()))
     }
 
     /// The subscriptions of a person.
@@ -273,6 +314,13 @@ impl SubscriptionTable {
         self.iter().map(|(jid, _)| jid.to_bare())
     }
 
+    /// True if a new subscription gets a relay while the node notifies this many by itself.
+    fn needs_relay(&self, hosts: &Hosts, jid: &Jid, direct: usize) -> bool {
+        self.can_have_relays
+            && direct >= hosts.relay_subscriptions_max
+            && matches!(hosts.entity_of(jid), Some(EntityKey::User(_)))
+    }
+
     /// The relay for a new subscription, if it gets one: the first with room, and without another of this person. An
     /// address that has just left a relay returns to it, so that new notifications follow the earlier ones.
     fn relay_for(&self, hosts: &Hosts, jid: &Jid) -> Option<u16> {
@@ -280,8 +328,7 @@ impl SubscriptionTable {
             return Some(leaving.relay);
         }
         let relay_max = hosts.relay_subscriptions_max;
-        let is_due = self.can_have_relays && self.direct.len() >= relay_max;
-        if !is_due || !matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
+        if !self.needs_relay(hosts, jid, self.direct.len()) {
             return None;
         }
         let who = jid.to_bare();
@@ -291,6 +338,13 @@ impl SubscriptionTable {
         (0..=u16::MAX).find(|relay| {
             self.relays.get(relay).is_none_or(|count| *count < relay_max) && !own.contains(relay)
         })
+    }
+
+    /// The number of a person's subscriptions that count against their limit. Closed web pages may have used it up under
+    /// an earlier release, and the next page has to subscribe before these can end.
+    pub(super) fn counted_for(&self, who: &BareJid) -> usize {
+        let unnamed = self.for_user(who).filter(|(jid, subscription)| subscription.may_be_unnamed(jid));
+        self.for_user(who).count() - unnamed.count().min(PER_USER_MAX)
     }
 
     /// Checks that this address has a subscription, or that there is room for one.
@@ -307,8 +361,8 @@ impl SubscriptionTable {
         let mut direct = self.direct.len();
         let mut by_user = BTreeMap::new();
         for (added, jid) in addresses.into_iter().filter(|jid| self.get(jid).is_none()).enumerate() {
-            let own = by_user.entry(jid.bare()).or_insert_with(|| self.for_user(&jid.to_bare()).count());
-            let is_direct = self.relay_for(hosts, jid).is_none();
+            let own = by_user.entry(jid.bare()).or_insert_with(|| self.counted_for(&jid.to_bare()));
+            let is_direct = !self.leaving.contains_key(jid) && !self.needs_relay(hosts, jid, direct);
             if self.len() + added >= SUBSCRIBERS_MAX {
                 return Err(PubSubError::TooManySubscriptions("This node", SUBSCRIBERS_MAX));
             } else if is_direct && direct >= DIRECT_MAX {
@@ -382,13 +436,17 @@ impl SubscriptionTable {
         }
     }
 
-    fn store(&mut self, hosts: &Hosts, jid: &Jid, given: NodeSubscription, effects: &mut Effects) {
+    fn store(&mut self, hosts: &Hosts, jid: &Jid, mut given: NodeSubscription, effects: &mut Effects) {
+        if !hosts.level.allows(FormatChange::DeviceSubscriptions) {
+            given.ends_with_presence = false;
+            given.is_named = false;
+        }
         effects.put(SUBSCRIBERS, jid.as_str(), stored::encode_sorted(&given));
         self.queue_relay_change(jid, &given, false);
         self.insert(hosts, jid, given);
     }
 
-    /// Revokes a subscription. Its relay drops the notifications that it has not sent yet.
+    /// Revokes a subscription. Its relay withdraws the notifications that it has not sent yet.
     pub(super) fn remove(&mut self, jid: &Jid, effects: &mut Effects) -> Option<NodeSubscription> {
         let removed = self.take(jid, effects)?;
         self.queue_relay_change(jid, &NodeSubscription { is_approved: false, ..removed.clone() }, true);

@@ -7,22 +7,28 @@ use stentor_engine::{Collection, Effects, Now, StoreWrite};
 use stentor_entity_core::node_model::item::{self, ITEMS};
 use stentor_entity_core::node_model::records::NODE;
 use stentor_entity_core::node_model::transfer::{describe_error, exported_item, parse_affiliation};
-use stentor_entity_core::node_model::{NodeConfig, NodeHost, NodeRecord};
+use stentor_entity_core::node_model::{NodeConfig, NodeHost, NodeRecord, overflow};
 use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
 };
 use stentor_transfer::{ReimportDelta, TransferRecord, TransferRecordKind};
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, is_unnamed_resource};
 
 /// The data that a node exports.
 pub const EXPORTED: &[ExportStage] = &[
     ExportStage::Records(NODE, |record| match &*record.key {
         "node" => Some(NodeRecord::parse(&record.value)?.export("")),
-        _ => Some(Vec::new()),
+        _ => overflow::export(record),
     }),
     ExportStage::Records(SUBSCRIBERS, |record| {
         let subscription: NodeSubscription = stored::decode(&record.value)?;
+        // No session moves to another server.
+        let is_unnamed =
+            Jid::parse(&record.key).is_ok_and(|jid| jid.resource().is_some_and(is_unnamed_resource));
+        if subscription.ends_with_presence || is_unnamed {
+            return Some(Vec::new());
+        }
         let is_pending = !subscription.is_approved;
         let is_paused = !subscription.delivers;
         let node = String::new();
@@ -48,6 +54,7 @@ impl Importer for ServiceNode {
         if unfinished.is_some() {
             self.purge_items(effects);
             self.subscribers.clear(effects);
+            self.node.delete_overflow(effects);
             self.node = NodeRecord::new(default_config());
             effects.delete(NODE, IMPORT_RECORD);
         }
@@ -66,7 +73,7 @@ impl Importer for ServiceNode {
             }
             TransferRecord::Affiliation { jid, affiliation, .. } => {
                 let (who, affiliation) = parse_affiliation(jid, affiliation)?;
-                self.node.set_affiliation(who.as_str(), affiliation).map_err(describe_error)?;
+                self.set_affiliation(&who, affiliation, effects).map_err(describe_error)?;
             }
             TransferRecord::Subscription { jid, is_pending, is_paused, .. } => {
                 let jid = Jid::parse(jid).map_err(invalid_address)?;
@@ -108,6 +115,7 @@ impl Importer for ServiceNode {
         }
         self.purge_items(effects);
         self.subscribers.clear(effects);
+        self.node.delete_overflow(effects);
         self.node = NodeRecord::new(self.node.config.clone());
         self.report_users(now, users, effects);
     }

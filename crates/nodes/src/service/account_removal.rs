@@ -1,5 +1,6 @@
 //! Forwards messages that concern all nodes of a person. If an account was removed, each node deletes its data
-//! about it. If somebody responds to a notification with an error, the node that sent it gets the error.
+//! about it. If somebody responds to a notification with an error, the node that sent it gets the error. Unavailable
+//! presence goes to all of them, since it ends temporary subscriptions.
 //!
 //! A removal is a reliable message. The service stores a record for each of the person's nodes that it knows, and
 //! forwards the message to the person's [shard](stentor_entity_core::node_model::shards). The shard does the same, and
@@ -44,6 +45,8 @@ enum FanOutContent {
     Removal(ForwardedStanza),
     /// A notification has bounced.
     Error(Stanza),
+    /// A client has become unavailable.
+    Unavailable(Stanza),
 }
 
 impl FanOutNotice {
@@ -52,10 +55,10 @@ impl FanOutNotice {
         user_relations::query(&self.who, &self.after, NODES_MAX)
     }
 
-    /// The error, if it is one. A removal is retransmitted by its sender.
+    /// The error or the presence. A removal is retransmitted by its sender.
     pub(super) fn into_stanza(self) -> Option<Stanza> {
         match self.content {
-            FanOutContent::Error(stanza) => Some(stanza),
+            FanOutContent::Error(stanza) | FanOutContent::Unavailable(stanza) => Some(stanza),
             FanOutContent::Removal(_) => None,
         }
     }
@@ -123,18 +126,27 @@ impl NodeService {
 
     /// Handles an error for a notification. It has the id of the notification, but names no node.
     pub(super) fn on_bounce(&mut self, error: &Stanza, effects: &mut Effects) {
-        let Some(who) = error.from().map(Jid::to_bare) else { return };
+        self.fan_out(error, FanOutContent::Error, effects);
+    }
+
+    /// Handles a client's unavailable presence.
+    pub(super) fn on_unavailable(&mut self, presence: &Stanza, effects: &mut Effects) {
+        self.fan_out(presence, FanOutContent::Unavailable, effects);
+    }
+
+    fn fan_out(&mut self, stanza: &Stanza, content: fn(Stanza) -> FanOutContent, effects: &mut Effects) {
+        let Some(who) = stanza.from().map(Jid::to_bare) else { return };
         if self.shard.is_none() {
-            self.forward_to_shard(&who, EntityEvent::Relay(error.clone()), effects);
+            self.forward_to_shard(&who, EntityEvent::Relay(stanza.clone()), effects);
         }
         if self.shard.is_some() || self.has_users {
-            self.enqueue_notice(who, FanOutContent::Error(error.clone()));
+            self.enqueue_notice(who, content(stanza.clone()));
         }
     }
 
     fn enqueue_notice(&mut self, who: BareJid, content: FanOutContent) {
-        // Anybody can send errors, so they leave room for removals.
-        let most = if matches!(content, FanOutContent::Error(_)) { NOTICES_MAX / 2 } else { NOTICES_MAX };
+        // Anybody can send errors and presence, so they leave room for removals.
+        let most = if matches!(content, FanOutContent::Removal(_)) { NOTICES_MAX } else { NOTICES_MAX / 2 };
         if self.requests.len() < most {
             self.requests.push(
                 NodeServiceRequest::Notice(FanOutNotice { who, after: "".into(), content }),
@@ -155,6 +167,11 @@ impl NodeService {
             match &notice.content {
                 FanOutContent::Removal(_) => self.begin_removal(now, &record.key, effects),
                 FanOutContent::Error(error) => self.forward_error(error, &record.key, effects),
+                FanOutContent::Unavailable(presence) => {
+                    if let Some((_, node)) = split(&record.key) {
+                        self.forward_to_node(node, presence.clone(), effects);
+                    }
+                }
             }
         }
         if let Some((_, last)) = nodes.get(NODES_MAX - 1).and_then(|last| split(&last.key)) {
@@ -216,7 +233,8 @@ impl NodeService {
 
     fn request_removal(&self, key: &str, effects: &mut Effects) {
         if let Some((who, node)) = split(key) {
-            self.send_to_node(node, &NodeUserRemoval { jid: BareJid::parse(who).ok() }.to_element(), effects);
+            let removal = NodeUserRemoval { jid: BareJid::parse(who).ok(), keeps_node: false };
+            self.send_to_node(node, &removal.to_element(), effects);
         }
     }
 }

@@ -159,9 +159,7 @@ impl Entity for NodeService {
                     self.delivery.finish_inbound(request_id, delivery, effects);
                 }
             }
-            EntityEvent::Command(request_id, EntityCommand::Flush) => {
-                effects.reply(request_id, CommandReply::Done)
-            }
+            EntityEvent::Command(request_id, EntityCommand::Flush) => self.flush(request_id, effects),
             EntityEvent::Command(request_id, EntityCommand::Request(request))
                 if EraseEntity::is_in(&request) =>
             {

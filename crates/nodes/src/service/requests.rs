@@ -7,7 +7,7 @@ use super::pending::command_disco;
 use super::reports::NodeListing;
 use super::user_relations::RelationLookup;
 use crate::node::{default_config, default_options};
-use stentor_engine::{Effects, EntityEvent, EntityKey, Now, QueryResult};
+use stentor_engine::{CommandReply, Effects, EntityEvent, EntityKey, Now, QueryResult, RequestId};
 use stentor_entity_core::directory::{self, DirectoryPager, PageSource, QUEUED_MAX};
 use stentor_entity_core::node_model::address::is_command;
 use stentor_entity_core::node_model::{NodeHost, PubSubError, action_element, address, roster_groups};
@@ -18,7 +18,7 @@ use stentor_entity_core::stanza::xep_0059_paging::{RsmRequest, entry_size};
 use stentor_entity_core::stanza::xep_0115_caps::with_features;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{
-    IqType, MessageType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, StanzaKind, ns,
+    IqType, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, StanzaKind, ns,
 };
 
 /// Nodes in one response.
@@ -72,6 +72,8 @@ pub(super) enum NodeServiceRequest {
     UserRelations(RelationLookup),
     /// A message for all nodes of a person.
     Notice(FanOutNotice),
+    /// An operator waits until the store has all earlier reports, to read the directory there.
+    Flush(RequestId),
 }
 
 impl NodeServiceRequest {
@@ -81,6 +83,7 @@ impl NodeServiceRequest {
             Self::Nodes(stanza, _) => Some(stanza),
             Self::UserRelations(lookup) => Some(lookup.stanza),
             Self::Notice(notice) => notice.into_stanza(),
+            Self::Flush(_) => None,
         }
     }
 }
@@ -96,7 +99,12 @@ impl NodeService {
         let payload = if is_request { stanza.payload() } else { None };
         let result = match payload {
             Some(payload) => self.handle_request(now, stanza, &payload, effects),
-            None if stanza.kind() == StanzaKind::Presence => return,
+            None if stanza.kind() == StanzaKind::Presence => {
+                if stanza.presence_type() == PresenceType::Unavailable {
+                    self.on_unavailable(stanza, effects);
+                }
+                return;
+            }
             None if stanza.kind() == StanzaKind::Message && stanza.is_error() => {
                 self.on_bounce(stanza, effects);
                 return;
@@ -176,12 +184,22 @@ impl NodeService {
         Ok(IqResponse::Deferred)
     }
 
+    /// Replies when the earlier reports are stored. In a cluster, nodes wait for that before they confirm a change.
+    pub(super) fn flush(&mut self, request_id: RequestId, effects: &mut Effects) {
+        if self.hosts.is_clustered || self.reports.is_empty() {
+            effects.reply(request_id, CommandReply::Done);
+        } else if self.enqueue(NodeServiceRequest::Flush(request_id), effects).is_err() {
+            effects.reply(request_id, CommandReply::Failed);
+        }
+    }
+
     /// Queries the store for the next records that a request needs.
     pub(super) fn query_for(&mut self, request: NodeServiceRequest, effects: &mut Effects) {
         let query = match &request {
             NodeServiceRequest::Nodes(_, pager) => pager.query(),
             NodeServiceRequest::UserRelations(lookup) => lookup.query(),
             NodeServiceRequest::Notice(notice) => notice.query(),
+            NodeServiceRequest::Flush(request_id) => return effects.reply(*request_id, CommandReply::Done),
         };
         self.requests.query_for_request(request, vec![query], effects);
     }
@@ -211,6 +229,7 @@ impl NodeService {
             },
             NodeServiceRequest::UserRelations(lookup) => self.finish_lookup(lookup, &records, effects),
             NodeServiceRequest::Notice(notice) => self.forward_notice(now, notice, &records, effects),
+            NodeServiceRequest::Flush(_) => {}
         }
     }
 

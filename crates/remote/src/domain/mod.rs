@@ -53,6 +53,7 @@ use stentor_engine::{
     RetireReason, SessionKey, StoreQuery, ToSession,
 };
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::protocol::occupant_session::{PresenceReceipt, RoomLogAdvance};
 use stentor_entity_core::protocol::remote::ReflectionNotice;
 use stentor_entity_core::{Hosts, PresenceAccess};
@@ -252,8 +253,13 @@ impl RemoteDomain {
         };
         let link = self.links.entry(from).or_default();
         let is_backing_off = matches!(link.state, RemoteLinkState::Backoff { .. });
+        let end = NotificationMetadata::end_of(&stanza, now.unix);
         if link.contains(&name) {
-            if is_backing_off {
+            if let Some(end) = end
+                && !link.take_waiting(|queued| queued.name.as_ref() == Some(&name)).is_empty()
+            {
+                self.confirm_unsent(name, end, effects);
+            } else if is_backing_off {
                 self.confirm(name, ForwardOutcome::Deferred, effects);
             }
             return;
@@ -283,6 +289,10 @@ impl RemoteDomain {
             return;
         }
         self.forwards.record(&name);
+        if let Some(end) = end {
+            self.confirm_unsent(name, end, effects);
+            return;
+        }
         let at = outcome::sent_at(&stanza).unwrap_or(now.unix);
         let item = link.new_item(stanza, Some(name.clone()), at);
         link.push(item);

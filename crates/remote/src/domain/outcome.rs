@@ -6,10 +6,11 @@ use super::limits::{
 };
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use stentor_engine::{
-    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, OutboxEntryId,
+    Effects, EntityEvent, EntityKey, FormatChange, ForwardConfirmation, ForwardOutcome, LogId, OutboxEntryId,
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::eviction_threshold;
+use stentor_entity_core::node_model::notification::NotificationOutcome;
 use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The last message that was accepted from each sender, and messages that were refused lately.
@@ -87,6 +88,21 @@ impl RemoteDomain {
         self.forwards.record(&name);
         self.forwards.rejected.push_back((name.clone(), why.clone()));
         self.confirm(name, ForwardOutcome::Rejected(why), effects);
+    }
+
+    /// Tells a node that its notification has ended here. A node of the previous release would count a refusal against
+    /// the subscription.
+    pub(super) fn confirm_unsent(
+        &mut self,
+        name: OutboxEntryId,
+        end: NotificationOutcome,
+        effects: &mut Effects,
+    ) {
+        if self.hosts.level.allows(FormatChange::NotificationOutcomes) {
+            self.confirm_rejected(name, end.to_refusal(), effects);
+        } else {
+            self.confirm(name, ForwardOutcome::Accepted, effects);
+        }
     }
 
     /// Sends an error for a stanza that its sender does not keep. Errors and results get no response (RFC 6120

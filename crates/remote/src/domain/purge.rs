@@ -3,10 +3,11 @@
 
 use super::RemoteDomain;
 use super::link::QueuedStanza;
-use stentor_engine::{CommandReply, Effects, ForwardOutcome};
+use stentor_engine::{CommandReply, Effects};
 use stentor_entity_core::admin_tasks::erasure::ErasureResult;
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entity_core::admin_tasks::{AdminCommand, response_payload};
+use stentor_entity_core::node_model::notification::NotificationOutcome;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_xmpp::{Stanza, StanzaCondition};
@@ -42,12 +43,11 @@ impl RemoteDomain {
         purge_result
     }
 
-    /// They are confirmed, because a refusal would count against their subscriptions.
     fn withdraw_notifications(&mut self, publisher: &str, effects: &mut Effects) {
         let taken =
             self.take_waiting(|queued| NotificationMetadata::is_published_by(&queued.stanza, publisher));
         for name in taken.into_iter().filter_map(|queued| queued.name) {
-            self.confirm(name, ForwardOutcome::Accepted, effects);
+            self.confirm_unsent(name, NotificationOutcome::Withdrawn, effects);
         }
     }
 

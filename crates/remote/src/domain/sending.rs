@@ -303,6 +303,7 @@ impl RemoteDomain {
         let mut too_large = Vec::new();
         let mut sent_to_component = Vec::new();
         let mut arrived = Vec::new();
+        let mut ended = Vec::new();
         let link = self.links.get_mut(from)?;
         while let Some(item) = link.pop_next() {
             let RemoteLinkState::Open(open) = &mut link.state else { break };
@@ -315,8 +316,8 @@ impl RemoteDomain {
                 arrived.extend(item.name);
                 continue;
             }
-            if NotificationMetadata::has_expired(&item.stanza, now.unix) {
-                arrived.extend(item.name);
+            if let Some(end) = NotificationMetadata::end_of(&item.stanza, now.unix) {
+                ended.extend(item.name.map(|name| (name, end)));
                 continue;
             }
             if open.stanza_bytes_max.is_some_and(|max| item.stanza.size() > max as usize) {
@@ -357,6 +358,9 @@ impl RemoteDomain {
         }
         for name in arrived {
             self.confirm(name, ForwardOutcome::Accepted, effects);
+        }
+        for (name, end) in ended {
+            self.confirm_unsent(name, end, effects);
         }
         // XEP-0478 4: stanzas that are too large for the peer are not sent.
         let error = StanzaError::from(StanzaCondition::PolicyViolation)

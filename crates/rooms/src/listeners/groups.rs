@@ -3,12 +3,12 @@
 
 use crate::room::{RoomFact, RoomListener, RoomView};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use stentor_entity_core::groups::{self, ROOM_RECORD, RoomClaim};
 use stentor_entity_core::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
 use stentor_entity_core::protocol::{InternalElement, json};
-use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_entity_core::room_model::collection::ROOM;
+use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -20,14 +20,18 @@ const MEMBER_PREFIX: &str = "group member ";
 pub(crate) struct GroupRoomListener {
     /// `None` if the room belongs to no group.
     claim: Option<RoomClaim>,
-    /// The accounts in the group, if [`RoomClaim::lists_members`]. The room can have further members.
-    members: BTreeSet<BareJid>,
+    /// The accounts in the group, if [`RoomClaim::lists_members`], each with its [`ListedGroupMember::dormant`]. The room
+    /// can have further members.
+    members: BTreeMap<BareJid, Option<AffiliationRecord>>,
 }
 
 /// The record of an account that is in the room's group.
 #[derive(Serialize, Deserialize)]
 struct ListedGroupMember {
     jid: String,
+    /// The affiliation that the account gets back when the group is no longer dormant. From format level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dormant: Option<AffiliationRecord>,
 }
 
 impl RoomListener for GroupRoomListener {
@@ -35,7 +39,9 @@ impl RoomListener for GroupRoomListener {
         (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
         (MEMBER_PREFIX, |state, record| {
             let member = stored::decode::<ListedGroupMember>(record);
-            state.members.extend(member.and_then(|member| BareJid::parse(&member.jid).ok()));
+            state
+                .members
+                .extend(member.and_then(|member| Some((BareJid::parse(&member.jid).ok()?, member.dormant))));
         }),
     ];
     /// The claim ends only after the group was notified.
@@ -69,7 +75,7 @@ impl RoomListener for GroupRoomListener {
     }
 
     fn manages_member(&self, user: &BareJid) -> bool {
-        self.members.contains(user)
+        self.members.get(user).is_some_and(Option::is_none)
     }
 }
 
@@ -132,13 +138,17 @@ impl RoomView<'_, GroupRoomListener> {
             for (local, is_member) in &update.people {
                 let Ok(user) = BareJid::new(Some(local), &update.host) else { continue };
                 let is_member = *is_member && is_own;
+                if is_member && update.is_dormant {
+                    self.suspend_affiliation(&user);
+                    continue;
+                }
                 // A member whose ban was lifted is not new. A notice would let a blocked admin reach that person.
-                let is_announced = update.announced.contains(local) && !self.members.contains(&user);
+                let is_announced = update.announced.contains(local) && !self.members.contains_key(&user);
                 if is_member && lists_members {
-                    self.list_member(&user);
+                    self.activate_member(&user);
                 }
                 self.sync_member(&user, is_member, is_announced);
-                if !is_member && self.members.remove(&user) {
+                if !is_member && self.members.remove(&user).is_some() {
                     self.out.delete(ROOM, format!("{MEMBER_PREFIX}{user}"));
                 }
             }
@@ -172,11 +182,37 @@ impl RoomView<'_, GroupRoomListener> {
         self.claim = Some(RoomClaim { v: 1, host, name, since: version, version, lists_members: true });
     }
 
-    /// Stores that an account is in the group.
-    fn list_member(&mut self, user: &BareJid) {
-        if self.members.insert(user.clone()) {
-            let member = ListedGroupMember { jid: user.to_string() };
+    /// Stores that an account is in the group, and returns the affiliation that it had while the group was active.
+    fn list_member(
+        &mut self,
+        user: &BareJid,
+        dormant: Option<AffiliationRecord>,
+    ) -> Option<AffiliationRecord> {
+        let before = self.members.insert(user.clone(), dormant.clone());
+        if before.as_ref() != Some(&dormant) {
+            let member = ListedGroupMember { jid: user.to_string(), dormant };
             self.out.put(ROOM, format!("{MEMBER_PREFIX}{user}"), stored::encode(&member));
+        }
+        before.flatten()
+    }
+
+    /// Takes a member of a dormant group out of the room, and keeps the affiliation. A ban stays in force.
+    fn suspend_affiliation(&mut self, user: &BareJid) {
+        let is_suspended = self.members.get(user).is_some_and(Option::is_some);
+        let Some(record) = self.members().affiliation(user).cloned() else { return };
+        if !is_suspended && record.affiliation >= RoomAffiliation::Member {
+            self.list_member(user, Some(record));
+            self.remove_member(user);
+        }
+    }
+
+    /// Lists a member of an active group. A suspended affiliation returns, unless the room has set another one meanwhile.
+    fn activate_member(&mut self, user: &BareJid) {
+        let Some(record) = self.list_member(user, None) else { return };
+        if self.members().accepted(user) == RoomAffiliation::None
+            && let Err(error) = self.restore_affiliation(user, record)
+        {
+            self.out.limit_reached(error.text.unwrap_or_default());
         }
     }
 

@@ -12,6 +12,8 @@ pub(crate) enum RoomFact<'a> {
     Loaded,
     /// Others may enter from now on.
     Opened,
+    /// The room is about to end, and still has its messages.
+    Ending,
     /// A room that was open has ended.
     Ended,
     /// The room is open with this configuration, or does not exist any more.

@@ -49,7 +49,7 @@ use occupants::{
     VisibilityUpdate,
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
-use rights::{NoticeStyle, VoiceTable};
+use rights::{MuteTable, NoticeStyle, VoiceTable};
 use std::sync::Arc;
 use stentor_engine::{
     Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome, ForwardedStanza,
@@ -136,6 +136,7 @@ pub struct Room {
     remote_relays: RemoteRelays,
     relayed_iqs: LazyBox<RelayedIqs>,
     voices: VoiceTable,
+    mutes: LazyBox<MuteTable>,
     probes: OccupantProbes,
     remote_activity: RemoteActivity,
     /// The nicknames whose presence a client did not get.
@@ -193,6 +194,7 @@ impl Entity for Room {
             remote_relays: RemoteRelays::default(),
             relayed_iqs: LazyBox::default(),
             voices: VoiceTable::default(),
+            mutes: LazyBox::default(),
             probes: OccupantProbes::default(),
             remote_activity: RemoteActivity::default(),
             pending_presence: LazyBox::default(),
@@ -222,6 +224,7 @@ impl Entity for Room {
         if !self.are_rules_applied {
             self.apply_server_rules(now, effects);
         }
+        self.end_expired_mutes(now, effects);
         self.dispatch_event(now, event, effects);
         if !self.parked.is_empty() {
             self.resume_parked(now, effects);
@@ -231,6 +234,7 @@ impl Entity for Room {
         }
         self.evict_if_closed(now, effects);
         self.update_visibility(effects);
+        self.schedule_mute_end(now, effects);
         let changed = self.occupants.take_changed();
         self.record_unconfirmed(now, &changed, effects);
         self.emit_fact(now, RoomFact::PresenceChanged(&changed), effects);
@@ -334,7 +338,7 @@ impl Room {
             EntityEvent::Command(request_id, EntityCommand::Request(request))
                 if AdminCommand::is_in(&request) =>
             {
-                self.handle_admin_command(request_id, request, effects);
+                self.handle_admin_command(now, request_id, request, effects);
             }
             EntityEvent::Command(request_id, EntityCommand::Request(request))
                 if request.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
@@ -385,30 +389,34 @@ impl Room {
             self.delivery.confirm(name, ForwardOutcome::Accepted, effects);
             return;
         }
-        if !self.lifecycle.exists() {
-            // The outcome for a room that does not exist is always the same, so it need not be remembered.
-            let outcome = self.handle_message(now, stanza, effects);
-            self.delivery.confirm(name, outcome, effects);
-            return;
+        // The outcome for a room that does not exist is always the same, so it need not be remembered.
+        let is_remembered = self.lifecycle.exists();
+        if is_remembered && let Some(outcome) = self.delivery.known_outcome(&name, previous) {
+            return self.delivery.confirm(name, outcome, effects);
         }
-        match self.delivery.known_outcome(&name, previous) {
-            Some(outcome) => self.delivery.confirm(name, outcome, effects),
-            None => match self.handle_message(now, stanza, effects) {
-                ForwardOutcome::Deferred => self
-                    .parked
-                    .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
-                outcome => self.delivery.record_and_confirm(name, previous, outcome, effects),
-            },
+        match self.handle_message(now, stanza, effects) {
+            ForwardOutcome::Deferred => self
+                .parked
+                .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
+            outcome if is_remembered => self.delivery.record_and_confirm(name, previous, outcome, effects),
+            outcome => self.delivery.confirm(name, outcome, effects),
         }
     }
 
     /// Returns false for a message that waits for a listener.
-    fn handle_stanza(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> bool {
+    fn handle_stanza(&mut self, now: Now, mut stanza: Stanza, effects: &mut Effects) -> bool {
         if self.hosts.reject_if_closed(self.jid.domain(), &stanza, effects) {
             return true;
         }
         if !stanza.is_error() {
             self.record_activity(stanza.from(), effects);
+        }
+        // A message can also arrive by reliable delivery, so `handle_message` filters it.
+        if stanza.kind() != StanzaKind::Message
+            && let Err(error) = self.filter_muted(&mut stanza)
+        {
+            self.hosts.reject(&stanza, error, effects);
+            return true;
         }
         match stanza.kind() {
             StanzaKind::Presence => self.handle_presence(now, &stanza, effects),

@@ -36,6 +36,8 @@ pub(super) enum RoomTimer {
     BlockedJoins,
     /// Ends the wait of parked joins and queries whose deadline has passed.
     Parked,
+    /// Ends the next mute.
+    MuteEnd,
 }
 
 /// Handles a timer that has run out.
@@ -60,6 +62,8 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
     (RoomTimer::Domains, |room, _, effects| room.poll_domains(effects)),
     (RoomTimer::Receipts, Room::request_receipts),
     (RoomTimer::BlockedJoins, Room::admit_parked_if_ready),
+    // Mutes are checked before each event.
+    (RoomTimer::MuteEnd, |_, _, _| {}),
     (RoomTimer::Parked, |room, now, effects| {
         room.expire_parked_joins(now, effects);
         room.archive_requests.refuse_expired(&room.hosts, effects);

@@ -170,6 +170,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         &self.room.history
     }
 
+    /// When the subject was set, in milliseconds since 1970 UTC.
+    pub(crate) fn subject_time(&self) -> Option<u64> {
+        self.room.subject.as_ref().map(|subject| subject.at)
+    }
+
     /// True if a message is from this person, under any nickname.
     pub(crate) fn has_occupant_id_of(&self, user: &BareJid, message: &Stanza) -> bool {
         self.room.has_occupant_id_of(user, message)
@@ -208,6 +213,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     /// The only address that a person can have, if the room has fixed nicknames.
     pub(crate) fn fixed_address(&self, user: &BareJid) -> Option<FullJid> {
         self.room.fixed_address(user)
+    }
+
+    /// The address under which a request may subscribe a person, if its sender is muted. Otherwise the wanted one.
+    pub(crate) fn permitted_address(&self, request: &Stanza, user: &BareJid, wanted: FullJid) -> FullJid {
+        self.room.permitted_address(request, user, wanted)
     }
 
     /// The first free one of this nickname and those with a number behind it.
@@ -295,6 +305,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         true
     }
 
+    /// Parks an intercepted stanza, which the listener gets again once it no longer waits for the sender.
+    pub(crate) fn park(&mut self, stanza: &Stanza) {
+        self.room.parked.park(stanza);
+    }
+
     /// Sends stanzas that must not be lost.
     pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (EntityKey, Stanza)>) {
         self.room.delivery.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
@@ -369,6 +384,24 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
             // A visitor gets voice.
             self.room.change_affiliation(self.now, user, member, None, self.out.effects);
         }
+        Ok(())
+    }
+
+    /// Gives somebody a former affiliation back, with the part of the history that it has shown.
+    pub(crate) fn restore_affiliation(
+        &mut self,
+        user: &BareJid,
+        record: AffiliationRecord,
+    ) -> Result<(), StanzaError> {
+        self.room.members.check_capacity_for(user)?;
+        if self.room.occupants.nicks_of(user).is_empty() {
+            self.room.set_affiliation(self.now, user, record.clone(), self.out.effects);
+            self.room.notify_occupants(user, record.affiliation, self.out.effects);
+        } else {
+            self.room.change_affiliation(self.now, user, record.clone(), None, self.out.effects);
+        }
+        // Both calls begin the history at the present message.
+        self.room.members.set_affiliation(user, record, self.out.effects);
         Ok(())
     }
 

@@ -240,8 +240,7 @@ impl ClusterCore {
         match action {
             CoordinatorAction::Request(request) => {
                 self.versions.on_request(&request);
-                // The register's threads do not end before this one.
-                let _ = self.register.sender_for(&request).send(request);
+                self.register.send(request);
             }
             CoordinatorAction::Joined(me) => self.on_joined(me),
             CoordinatorAction::Lease { until } => {

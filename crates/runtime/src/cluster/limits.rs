@@ -1,6 +1,6 @@
 //! The limits of the cluster's thread, beside those in [`stentor_cluster::limits`].
 
-/// Limit on concurrent handshakes from addresses that belong to no member.
+/// Limit on concurrent handshakes from addresses that belong to no member. A further one evicts one of them.
 pub const HANDSHAKES_MAX: usize = 64;
 /// Limit on concurrent handshakes from members' addresses. All members of a large cluster may reconnect at once.
 pub const MEMBER_HANDSHAKES_MAX: usize = 1_024;

@@ -5,7 +5,7 @@
 //! runtime. There is a link for each other member ([`links`]), and an arbiter serves it. So most events wake only the
 //! thread of their entity. Each arbiter encodes its own messages and puts them on the link, if the link has room. The
 //! arbiter that serves a link decodes incoming frames, lets them wait for the table that their sender used, and
-//! passes them to the other arbiters. Other threads send requests to the register, because that can block on the store.
+//! passes them to the other arbiters. Other threads send those requests to the register that block on the store.
 //!
 //! A connection is trusted only after it has presented a certificate from the cluster's CA, for the name in its hello
 //! frame.
@@ -37,12 +37,12 @@ use handle::{ClusterInput, ClusterWatches};
 use limits::{DATAGRAM_BATCH_MAX, INPUT_BATCH_MAX};
 use links::{ClusterTls, LinkAcceptor};
 use peers::ClusterLinks;
-use register::RegisterClient;
+use register::{RegisterClient, RegisterWorkers};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle};
+use std::thread::Builder;
 use stentor_cluster::limits::GOSSIP_DATAGRAM_BYTES_MAX;
 use stentor_cluster::{ClusterMembershipEnd, GossipKeys};
 use stentor_engine::{ClusterMemberInfo, FormatLevel};
@@ -95,7 +95,7 @@ impl ClusterJoiner {
         let (inputs, input) = unbounded_channel();
         let links_state = Arc::new(ClusterLinks::new(tls, inputs.clone()));
         let watches = Arc::new(ClusterWatches::new());
-        let (register_client, register_threads) =
+        let (register_client, register_workers) =
             register::start(register, inputs.clone()).map_err(ClusterJoinError::Thread)?;
         let (joining, joined) = oneshot::channel();
         let info = ClusterMemberInfo {
@@ -117,11 +117,10 @@ impl ClusterJoiner {
             links_state: Arc::clone(&links_state),
             published: Arc::clone(&watches),
             register: register_client,
-            register_threads,
             joining,
         };
         let builder = Builder::new().name("stentor-cluster".to_owned());
-        builder.spawn(move || thread.run()).map_err(ClusterJoinError::Thread)?;
+        builder.spawn(move || thread.run(register_workers)).map_err(ClusterJoinError::Thread)?;
         let handle = ClusterHandle { name: config.name, inputs, published: watches, certificates };
         tokio::select! {
             biased;
@@ -160,29 +159,33 @@ struct ClusterThread {
     links_state: Arc<ClusterLinks>,
     published: Arc<ClusterWatches>,
     register: RegisterClient,
-    register_threads: Vec<JoinHandle<()>>,
     joining: oneshot::Sender<JoinResult>,
 }
 
 impl ClusterThread {
-    fn run(self) {
+    fn run(self, register_workers: RegisterWorkers) {
         let published = Arc::clone(&self.published);
         let links_state = Arc::clone(&self.links_state);
         let _guard = PanicGuard(Arc::clone(&published));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let register_threads = match runtime {
-            Ok(runtime) => runtime.block_on(LocalSet::new().run_until(self.drive())),
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "could not start the cluster thread; check the limits on threads and open files, and \
-                     restart the server"
-                );
-                published.end(ClusterMembershipEnd::Left);
-                return;
-            }
-        };
+        let RegisterWorkers { threads: register_threads, mut renewal_task } = register_workers;
+        let work = async move { LocalSet::new().run_until(self.drive()).await };
+        match &mut renewal_task {
+            Some(renewal_task) => renewal_task.run_beside(work),
+            None => match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => runtime.block_on(work),
+                Err(error) => {
+                    tracing::error!(
+                        %error,
+                        "could not start the cluster thread; check the limits on threads and open files, \
+                         and restart the server"
+                    );
+                    published.end(ClusterMembershipEnd::Left);
+                    return;
+                }
+            },
+        }
         links_state.end();
+        drop(renewal_task);
         // The request senders were dropped, so the register's threads end.
         for thread in register_threads {
             // The threads have no result. They only send their responses.
@@ -192,10 +195,9 @@ impl ClusterThread {
     }
 
     /// Runs until the membership ends. Only the register's threads may still run then.
-    async fn drive(self) -> Vec<JoinHandle<()>> {
+    async fn drive(self) {
         let Self { info, cluster, keys, listener, socket, input, links_state, published, .. } = self;
         let register = self.register;
-        let register_threads = self.register_threads;
         let joining = self.joining;
         let sockets = tokio::net::TcpListener::from_std(listener)
             .and_then(|listener| Ok((listener, Rc::new(tokio::net::UdpSocket::from_std(socket)?))));
@@ -208,7 +210,7 @@ impl ClusterThread {
                      restart the server"
                 );
                 published.end(ClusterMembershipEnd::Left);
-                return register_threads;
+                return;
             }
         };
         let ended = Arc::clone(&published);
@@ -222,7 +224,6 @@ impl ClusterThread {
         core.spawn(core.clone().run_timers());
         let membership_end = ended.ended().await;
         tracing::info!(why = %membership_end, "this process is no longer a member of the cluster");
-        register_threads
     }
 }
 

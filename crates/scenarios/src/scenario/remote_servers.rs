@@ -84,7 +84,7 @@ impl Scenario {
     pub fn arrives(&mut self, xml: &str) {
         let mut incoming = self.stream();
         self.brings(&mut incoming, xml);
-        let all = incoming.dispatch(0);
+        let all = incoming.dispatch(0, |_, _| true);
         assert!(!all.is_empty(), "nobody takes {xml}");
         for dispatch in all {
             assert_eq!(self.dispatches(dispatch), CommandReply::Done, "{xml}");

@@ -24,6 +24,23 @@ pub struct CliArguments {
     pub command: LocalCommand,
 }
 
+/// Removes the carriage returns and the byte-order mark that `xargs` and `$(cat …)` pass on from a list that was saved on
+/// Windows. The word for an empty line of such a list is dropped.
+pub(super) fn without_windows_marks(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut cleaned = Vec::new();
+    for word in words {
+        let Some(text) = word.to_str().filter(|text| !text.is_empty()) else {
+            cleaned.push(word);
+            continue;
+        };
+        let text = text.trim_start_matches('\u{feff}').replace('\r', "");
+        if !text.is_empty() {
+            cleaned.push(text.into());
+        }
+    }
+    cleaned
+}
+
 /// Parses a command line, which begins with the program's name.
 ///
 /// Defining all commands takes longer than running most of them, so it first tries those that the line mentions. The help

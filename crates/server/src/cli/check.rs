@@ -141,7 +141,8 @@ fn describe_pool(
     output: &CliOutput,
 ) -> Result<Option<String>, CliError> {
     let (needed, each) = (budget.needed(), budget.per_server);
-    let size = format!("pool_size must be at least {needed}, and {each} more for each further server");
+    let minimum = format!("must be at least {needed}, and {each} more for each further server");
+    let size = format!("pool_size {minimum}");
     let doubt = match capacity {
         PoolCapacity::NoPooler => return Ok(None),
         PoolCapacity::Sufficient => {
@@ -149,10 +150,13 @@ fn describe_pool(
                 "a pooler or proxy is in front of the database, and grants them: {size}"
             )));
         }
-        PoolCapacity::Insufficient { granted, has_other_routes } if !has_other_routes || *granted < each => {
+        PoolCapacity::Insufficient { granted, has_other_routes, limit }
+            if !has_other_routes || *granted < each =>
+        {
             let message = format!(
                 "the pooler in front of the database grants only {granted} connections, so logins would wait and \
-                 members could fail to start. Its {size}. Raise it, or lower store.readers and store.lanes"
+                 members could fail to start. Raise {}, which {minimum}. Or lower store.readers and store.lanes",
+                limit.setting()
             );
             return Err(CliError::new(ControlErrorKind::Refused, message));
         }

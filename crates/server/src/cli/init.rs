@@ -16,14 +16,14 @@ use stentor_config::limits::SOCKET_PATH_BYTES_MAX;
 use super::arguments::{InitArguments, ServerPurpose};
 use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, ensure_absent, write};
 
-/// The commented example, from which the configuration for people is made.
-const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");
+/// The configuration for people with standard chat apps. It enables PLAIN, which many programs need (decision 0006).
+const PEOPLE_TEMPLATE: &str = include_str!("../../../../config/people.toml");
 
-/// The domain in the example.
-const EXAMPLE_DOMAIN: &str = "localhost";
+/// The configuration for one's own app.
+const APP_TEMPLATE: &str = include_str!("../../../../config/app.toml");
 
-/// The default mechanisms in the example, without the end of their list.
-const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1""#;
+/// The domain in the templates.
+const TEMPLATE_DOMAIN: &str = "localhost";
 
 /// Writes all files, and never overwrites an existing one.
 pub(super) fn run(
@@ -50,8 +50,8 @@ pub(super) fn run(
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
     let (text, keys) = match arguments.purpose {
-        ServerPurpose::People => (configuration(&domains), Vec::new()),
-        ServerPurpose::App => (app::configuration(&domains), app::keys()?),
+        ServerPurpose::People => (configuration(PEOPLE_TEMPLATE, &domains), Vec::new()),
+        ServerPurpose::App => (configuration(APP_TEMPLATE, &domains), app::keys()?),
     };
     let keys: Vec<_> = keys.into_iter().map(|(name, key)| (folder.join(name), key)).collect();
     let files = std::iter::once(&config).chain(&certificates).chain(keys.iter().map(|(path, _)| path));
@@ -125,20 +125,18 @@ fn certificate_file(folder: &Path, domain: &str, ending: &str) -> PathBuf {
     folder.join("certificates").join(format!("{domain}.{ending}"))
 }
 
-/// Returns the example configuration with these domains. It also enables PLAIN, which many programs need
-/// (decision 0006), and the account page.
-fn configuration(domains: &[String]) -> String {
-    let (first, more) =
-        domains.split_first().map_or((EXAMPLE_DOMAIN, &[][..]), |(first, more)| (first, more));
-    let mut text = EXAMPLE
-        .replace(&format!("#{MECHANISMS}"), &format!("{MECHANISMS}, \"PLAIN\""))
-        .replace("#account = false", "account = true")
-        .replace(&format!("domain = \"{EXAMPLE_DOMAIN}\""), &format!("domain = \"{first}\""))
-        .replace(&format!("certificates/{EXAMPLE_DOMAIN}."), &format!("certificates/{first}."));
-    for domain in more {
-        text.push_str(&format!("\n\n[[host]]\ndomain = \"{domain}\"\n"));
+/// Returns the template with its `[[host]]` section once for each domain.
+fn configuration(template: &str, domains: &[String]) -> String {
+    let first = domains.first().map_or(TEMPLATE_DOMAIN, String::as_str);
+    let mut sections = Vec::new();
+    for section in template.trim_end().split("\n\n") {
+        if section.starts_with("[[host]]") {
+            sections.extend(domains.iter().map(|domain| section.replace(TEMPLATE_DOMAIN, domain)));
+        } else {
+            sections.push(section.replace(TEMPLATE_DOMAIN, first));
+        }
     }
-    text
+    format!("{}\n", sections.join("\n\n"))
 }
 
 /// A certificate for `domain` and its ECDSA P-384 key, both as PEM.

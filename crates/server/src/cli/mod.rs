@@ -45,7 +45,7 @@ use arguments::{CheckCommand, ClusterCommand, GlobalOptions, ScriptCommand, Stor
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    let parsed = arguments::parse(&std::env::args_os().collect::<Vec<_>>())
+    let parsed = arguments::parse(&arguments::without_windows_marks(std::env::args_os()))
         .and_then(|matches| Ok((GlobalOptions::from_arg_matches(&matches)?, matches)));
     let (options, matches) = match parsed {
         Ok(parsed) => parsed,

@@ -6,6 +6,7 @@ use stentor_admin::cli::{CliError, CliOutput};
 use stentor_admin::revocations::{RestorePlan, RevocationJournal};
 use stentor_auth::ServerSecret;
 use stentor_config::Config;
+use stentor_engine::FormatChange;
 
 use super::restore::{self, chown_like, unavailable};
 
@@ -29,12 +30,21 @@ pub(super) fn keep(
         }
         plan.write_to(&store, &origin).await.map(|()| plan)
     });
+    let level = store.format().level();
     store.close();
     if config.store.embedded().is_some() {
         // Opening the store creates new files.
         chown_like(&config.store.path, &config.data)?;
     }
     let plan = written.map_err(|error| unavailable(&error))?;
+    if !level.map_err(|error| unavailable(&error))?.allows(FormatChange::RevocationLog) {
+        output.print_warning(
+            "this backup is from before the upgrade to 0.6.0 was finished. Deletions, erasures, bans and suspensions \
+             that an earlier version has made since are undone. If you have a later backup, `stentor restore BACKUP \
+             --list-undone LATER` lists the commands that repeat them",
+            None,
+        );
+    }
     for problem in &plan.warnings {
         output.print_warning(&format!("some revocations may not be kept: {problem}"), None);
     }

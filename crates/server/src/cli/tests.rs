@@ -294,6 +294,17 @@ fn created_configuration_is_valid() {
     assert!(failure.message.contains("stentor.toml"), "{}", failure.message);
 }
 
+/// The two files differ only in what the package's service needs.
+#[test]
+fn created_configuration_has_the_sections_of_the_package() {
+    let packaged = include_str!("../../../../packaging/stentor.toml");
+    let folder = initialised(&["localhost"]);
+    let created = std::fs::read_to_string(folder.path().join("stentor.toml")).expect("it is there");
+    for section in created.split("\n\n").skip(1) {
+        assert!(packaged.contains(section), "{section}");
+    }
+}
+
 #[test]
 fn configuration_for_an_app_is_valid_and_closes_each_domain_alike() {
     let folder = initialised_for(arguments::ServerPurpose::App, &["example.org", "bücher.example"]);
@@ -348,7 +359,7 @@ fn certificates_are_checked() {
         &|at| std::fs::remove_file(at.join("example.org.crt")).expect("removed"),
         0,
         Err(&[
-            "stentor.toml:20:1: host.0.certificate: certificates/example.org.crt cannot be read: No such file",
+            "stentor.toml:12:1: host.0.certificate: certificates/example.org.crt cannot be read: No such file",
         ]),
     );
     check(&|at| write(&at.join("example.org.crt"), "nothing"), 0, Err(&["contains no certificate"]));
@@ -477,8 +488,7 @@ fn cluster_files_are_checked() {
     let check = |change: &dyn Fn(&Path), expected: &[&str]| {
         let folder = initialised(&["example.org"]);
         let file = folder.path().join("stentor.toml");
-        // `MEMBER` has its own `[store]` section, so the empty one is removed.
-        let text = std::fs::read_to_string(&file).expect("it is there").replace("\n[store]\n", "\n");
+        let text = std::fs::read_to_string(&file).expect("it is there");
         std::fs::write(&file, text + MEMBER).expect("written");
         let members = ["a", "b"].map(str::to_owned).to_vec();
         cluster::init(&folder.path().join("cluster"), &members, &CliOutput { is_json: true }).expect("made");

@@ -29,7 +29,7 @@ pub(super) async fn retry_read<T>(
                 tracing::warn!(%error, "could not read the stored {subject}; retrying");
                 sleep(DOMAIN_WORK_DELAY).await;
             }
-            read => return read.map_err(|error| error.message),
+            read => return read.map_err(|error| error.to_string()),
         }
     }
 }

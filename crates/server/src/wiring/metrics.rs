@@ -35,6 +35,12 @@ const COUNTERS: &[CounterDefinition] = &[
         Some("outcome"),
         &[("succeeded", RuntimeCounter::Authenticated), ("failed", RuntimeCounter::NotAuthenticated)],
     ),
+    (
+        "stentor_registrations_total",
+        "Accounts that people registered themselves",
+        None,
+        &[("", RuntimeCounter::Registered)],
+    ),
     ("stentor_resources_bound_total", "Bound resources of clients", None, &[("", RuntimeCounter::Bound)]),
     (
         "stentor_resumptions_total",

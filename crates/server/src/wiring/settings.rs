@@ -72,6 +72,7 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
         accepts_non_contacts: config.federation.strangers,
     });
+    hosts.blocked_servers = Arc::new(config.federation.blocked.iter().cloned().collect());
     hosts.accepts_other_tenants = config.federation.strangers;
     hosts.components = super::components::configured_components(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
@@ -352,6 +353,8 @@ pub(crate) fn address_limits(config: &Config) -> AddressLimits {
         unauthenticated_max: count(config.limits.unauthenticated_per_address_max),
         fruitless_per_minute_max: config.limits.fruitless_per_minute_max.try_into().unwrap_or(u32::MAX),
         streams_max: count(process::streams_allowed(config.limits.streams_max)),
+        // All clients may reconnect at once.
+        unauthenticated_total_max: usize::MAX,
         registrations_per_hour_max: config.limits.registrations_per_hour_max.try_into().unwrap_or(u32::MAX),
     }
 }

@@ -69,8 +69,9 @@ pub(crate) fn start_web(
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
     let account = config.web.account.then(|| stentor_console::account_page(Arc::clone(context)));
-    let pages = PublicHttpServer::start(PublicSite { account, ..site(config, key, bosh, services)? })
-        .map_err(ServeError::Http)?;
+    let pages =
+        PublicHttpServer::start(PublicSite { account, ..site(config, key, bosh, services, context)? })
+            .map_err(ServeError::Http)?;
     let upload_admin = pages.clone();
     let uploaded = pages.files();
     runtime
@@ -129,12 +130,14 @@ fn site(
     key: UploadSigningKey,
     bosh: BoshHandler,
     services: &Arc<SessionServices>,
+    context: &Arc<OnceLock<AdminContext>>,
 ) -> Result<PublicSite, ServeError> {
     Ok(PublicSite {
         domains: Box::new(LiveDomainTable(services.runtime.clone())),
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
+        forms: Box::new(stentor_admin::RegistryFormReceipts(Arc::clone(context))),
         account: None,
         operator: OperatorBranding {
             name: config.web.name.clone(),

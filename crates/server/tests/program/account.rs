@@ -1,17 +1,20 @@
 //! `/account/`, where users manage their own accounts. A browser walks through it in `cluster-tests`.
 
+use std::collections::BTreeMap;
+
 use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
 
 use crate::console_client::{ConsoleFixture, ConsoleResponse, JULIET, between, encoded, exchange};
 use crate::domains::{assert_succeeds, change_file};
+use crate::person_export::download_archive;
 
 pub(crate) const ON: &[(&str, &str)] = &[("STENTOR__WEB__ACCOUNT", "true")];
 
 /// A browser that has logged in.
 pub(crate) struct AccountBrowser<'a> {
     console: &'a ConsoleFixture,
-    cookie: String,
+    pub(crate) cookie: String,
     csrf_token: String,
 }
 
@@ -38,12 +41,18 @@ impl<'a> AccountBrowser<'a> {
         )
     }
 
-    fn page(&self) -> String {
+    pub(crate) fn page(&self) -> String {
         self.send("GET /account/", "", "").body
     }
 
     pub(crate) fn is_logged_in(&self) -> bool {
         self.page().contains("Log out")
+    }
+
+    /// The files in "Download your data".
+    pub(crate) fn export(&self, form: &str) -> BTreeMap<String, String> {
+        let form = format!("_proof={}&{form}", self.csrf_token);
+        download_archive(self.console.server.web.unwrap(), "POST /account/export", &self.cookie, &form)
     }
 
     pub(crate) fn post_action(&self, action: &str, form: &str) -> ConsoleResponse {
@@ -102,8 +111,7 @@ fn user_manages_only_own_account() {
         [JULIET, "romeo@example.org"].map(|jid| console.run(&format!("profile show {jid}"), "name")),
         ["\"><b>J", ""]
     );
-    let export = juliet.post_action("export", "jid=romeo@example.org");
-    assert!(export.head.contains("attachment") && export.body.contains("<user name='juliet'>"), "{export:?}");
+    assert!(juliet.export("jid=romeo@example.org")["export.xml"].contains("<user name='juliet'>"));
 
     change_file(server, |text| text.replacen("[[host]]\n", "[[host]]\nusers_invite = true\n", 1));
     assert_succeeds(server, "reload");
@@ -197,4 +205,42 @@ fn login_ends_when_account_loses_access() {
     service.respond_always(200, r#"{"allow":false}"#);
     assert!(!boss.is_logged_in());
     console.stop(&["theirs"]);
+}
+
+#[test]
+fn page_says_what_a_change_has_not_done_or_has_ended() {
+    let console = ConsoleFixture::with(ON);
+    let server = &console.server;
+    change_file(server, |text| text.replacen("[[host]]\n", "[[host]]\nusers_invite = true\n", 1));
+    assert_succeeds(server, "reload");
+    let follow = |browser: &AccountBrowser<'_>, response: &ConsoleResponse| {
+        let query = between(&response.head, "location: ./", "\r\n").unwrap_or_else(|| panic!("{response:?}"));
+        browser.send(&format!("GET /account/{query}"), "", "").body
+    };
+    let old = AccountBrowser::log_in(&console, "juliet", PASSWORD).unwrap();
+    assert!(!old.page().contains("an administrator gave you"));
+    assert_succeeds(server, &format!("profile change {JULIET} --name Capulet"));
+    let page = follow(&old, &old.post_action("profile", "shown-name=Capulet&name=Jules"));
+    assert!(
+        page.contains("gave you: Capulet") && page.contains("Only an administrator can change"),
+        "{page}"
+    );
+
+    old.post_action("invite", "");
+    let form = format!("current={}&password=a+new+password&repeated=a+new+password", encoded(PASSWORD));
+    let changed = old.post_action("password", &form);
+    let juliet = AccountBrowser::from_response(&console, &changed).unwrap();
+    assert!(follow(&juliet, &changed).contains("Your open invitations no longer work"));
+
+    let expired = old.post_action("profile", "shown-name=Jules&name=Julia");
+    assert!(expired.status == 403 && expired.body.contains("so nothing was changed"), "{expired:?}");
+
+    assert_eq!(juliet.post_action("delete", "current=a+new+password").status, 200);
+    let log_in =
+        |password| old.send("POST /account/login", "", &format!("address=juliet&password={password}")).body;
+    assert!(
+        log_in("a+new+password").contains("This account is deleted. An administrator can restore it until 2")
+    );
+    assert!(!log_in("wrong").contains("deleted"));
+    console.stop(&[]);
 }

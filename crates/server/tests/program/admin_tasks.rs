@@ -163,7 +163,7 @@ fn bulk_created_accounts_receive_announcement() {
     let text = bulk(" --dry-run", "dry run: to create: 105; exist already: 1; bad rows: 5");
     let named = [
         "line 4: the address is invalid",
-        "line 6 (u0@example.net): line 5 has the same account",
+        "line 6 (u0@example.net): line 5 has the same username",
         "line 7 (x@far.example): far.example is not served",
         "line 8 (y@example.net): the password is missing",
     ];

@@ -1,5 +1,6 @@
-//! The log has a line for each operator command.
+//! The log has a line for each operator command, and the audit log its outcome.
 
+use stentor_testkit::checked::CheckedServer;
 use stentor_testkit::program::{ServerProcess, initialised, run};
 
 const JULIET: &str = "juliet@example.org";
@@ -34,4 +35,13 @@ fn each_command_has_a_line_without_secrets() {
     }
     assert!(!run(folder.path(), &["user", "enable", JULIET]).status.success());
     assert_eq!(server.wait_for("a command of the operator failed")["command"], "user enable");
+}
+
+#[test]
+fn failure_that_an_output_reports_is_a_failure_in_the_audit_log() {
+    let server = CheckedServer::start(&[]);
+    server.ensure_account(JULIET);
+    assert!(!server.command(&["user", "disable-many", JULIET, "nobody@example.org"]).status.success());
+    let entry = &server.run_json(&["audit", "--about", JULIET])[0];
+    assert_eq!([&entry["outcome"], &entry["error"]], ["failed", "skipped 1 account"], "{entry}");
 }

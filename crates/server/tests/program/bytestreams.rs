@@ -101,3 +101,15 @@ fn proxy_is_off_by_default() {
         send_iq(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>");
     assert!(items.contains("rooms.example.org") && !items.contains(PROXY), "{items}");
 }
+
+#[test]
+fn silent_connections_make_way_for_a_transfer() {
+    let server = CheckedServer::start(&[("STENTOR__BYTESTREAMS__LISTEN", "['127.0.0.1:0']")]);
+    let mut juliet = online(&server, SENDER);
+    let host = send_iq(&mut juliet, PROXY, "get", &format!("<query xmlns='{NS}'/>"));
+    let port: u16 = attribute(host.split("</query>").next().unwrap(), "port").unwrap().parse().unwrap();
+    let _silent: Vec<_> = (0..40).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    let [mut one, mut other] = open_transfer(&mut juliet, SENDER);
+    one.write_all(b"file").unwrap();
+    other.read_exact(&mut [0; 4]).unwrap();
+}

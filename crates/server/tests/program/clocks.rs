@@ -2,14 +2,13 @@
 
 use std::fs;
 
-use serde_json::Value;
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for, web};
 use stentor_testkit::client::TestClient;
 use tempfile::TempDir;
 
 use crate::account::AccountBrowser;
 use crate::console_client::{ConsoleFixture, JULIET, encoded, exchange};
-use crate::domains::{assert_succeeds, change_file, stop};
+use crate::domains::{assert_succeeds, change_file, stop, wait_for_job};
 
 const YEAR: i32 = 365;
 
@@ -49,10 +48,7 @@ impl FakeClock {
 /// Waits until each job that erases has run once.
 fn after_expiry(server: CheckedServer) -> CheckedServer {
     for name in ["retention", "trash", "uploads"] {
-        let has_run = |job: &Value| job["name"] == name && job["ended"].is_string();
-        wait_for(name, || {
-            server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().iter().any(has_run)
-        });
+        wait_for_job(&server, name);
     }
     server
 }
@@ -228,5 +224,19 @@ fn grants_and_revocations_hold_after_the_clock_is_set_back() {
     console.run("domain delete verona.example", "");
     wait_for("the name is free", || server.command(&["domain", "create", "verona.example"]).status.success());
     assert!(!accepts(&early_token));
+    stop(console.server);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn console_links_to_the_form_where_status_names_the_command() {
+    let (clock, console) = FakeClock::start_server();
+    clock.set_days_ahead(2);
+    let status = String::from_utf8(console.server.command(&["status"]).stdout).unwrap();
+    assert!(status.contains("confirm it. Use `stentor clock confirm`."), "{status}");
+
+    let login = console.log_in_by_link("");
+    let link_after_text = "confirm it. <a href=\"/console/do/clock.confirm\">";
+    wait_for("the alert", || console.get(&login, "").body.contains(link_after_text));
     stop(console.server);
 }

@@ -81,6 +81,7 @@ fn each_irreversible_command_asks_and_names_its_arguments() {
         ("store upgrade", ""),
         ("token delete", "0123abcd"),
         ("user ban", JULIET),
+        ("user ban-many", "juliet@example.org romeo@example.org"),
         ("user delete", "juliet@example.org --everywhere"),
         ("user delete-many", "juliet@example.org romeo@example.org"),
     ];

@@ -6,7 +6,7 @@ use stentor_testkit::checked::{CheckedServer, PASSWORD, wait_for};
 use crate::console_client::{ConsoleFixture, between, encoded};
 use crate::console_steps::ConsoleUser;
 use crate::domains::{assert_fails, stop};
-use crate::leavers::{complete, create_accounts, run};
+use crate::leavers::{UNDO, complete, create_accounts, run};
 use crate::sheet::{apply, groups_of, import};
 
 fn consequences_of(report: &Value, list: &str, username: &str) -> Value {
@@ -88,5 +88,68 @@ fn row_that_is_matched_by_its_name_is_named() {
     let report = import(&server, "Name,Groups\nAnna Roth,U10\nBen Lee,Seniors\n", &[]);
     assert_eq!(consequences_of(&report, "moved", "ben.lee"), json!(["matched-by-name"]));
     assert!(report["warnings"].to_string().contains("in 1 row: line 3 (ben.lee@example.org)"), "{report}");
+    stop(server);
+}
+
+fn bulk(server: &CheckedServer, file: &str) -> Value {
+    let output = server.command_with(&["user", "bulk", "-", "--json"], file.as_bytes());
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+}
+
+#[test]
+fn bulk_account_of_an_invited_pupil_gets_her_class_and_its_restriction() {
+    let server = CheckedServer::start(&[]);
+    run(&server, "group create 5a@ --restricted");
+    apply(&server, "Username,Name,Groups\nzoe,Zoe Vogel,5a\nben,Ben Lee,5a\n", &[]);
+    let report = bulk(&server, &format!("username,password\nzoe,{PASSWORD}\n"));
+    assert_eq!((&report["created"], &report["members_added"]), (&json!(1), &json!(1)), "{report}");
+    assert!(report["warnings"].to_string().contains("in place of the invitation"), "{report}");
+    assert_eq!(groups_of(&server, "zoe"), ["5a"]);
+    assert_eq!(run(&server, "profile show zoe@")["name"], "Zoe Vogel");
+    assert_eq!(run(&server, "invitation links").as_array().unwrap().len(), 1);
+    stop(server);
+}
+
+#[test]
+fn bulk_and_sheet_have_the_same_bad_rows_and_warnings() {
+    let server = CheckedServer::start(&[UNDO]);
+    create_accounts(&server, &["dora", "sam", "tom"]);
+    run(&server, "group create u12@ --restricted");
+    run(&server, "group create coaches@ tom@");
+    run(&server, "group create one@ --name Twin");
+    run(&server, "group create two@ --name Twin");
+    run(&server, "user trash dora@");
+    run(&server, "user disable sam@");
+    wait_for("Tom knows his group", || run(&server, "group show coaches@")["pending"] == 0);
+    let file = format!(
+        "Username,Groups,Password\ntom,coaches;u12,\nsam,u12,\ndora,Chess,\nann,Twin,{PASSWORD}\n\
+         bea,U13,{PASSWORD}\nbea,u12,{PASSWORD}\ncem,Choir,\u{7}\n"
+    );
+    let sorted = |report: &Value| {
+        let mut warnings: Vec<String> = serde_json::from_value(report["warnings"].clone()).unwrap();
+        warnings.sort();
+        warnings
+    };
+    let preview = import(&server, &file, &[]);
+    let report = bulk(&server, &file);
+    assert_eq!((&report["bad_rows"], &report["bad"]), (&json!(4), &preview["bad"]));
+    assert_eq!((sorted(&report).len(), sorted(&report)), (3, sorted(&preview)));
+    assert_eq!(report["groups"], json!(["coaches@example.org", "u12@example.org", "u13@example.org"]));
+    assert_eq!(run(&server, "group list").as_array().unwrap().len(), 5);
+    assert_fails(&server, "user show ann@example.org", "there is no account");
+    stop(server);
+}
+
+#[test]
+fn bulk_only_adds_memberships_and_accepts_the_group_of_everybody() {
+    let server = CheckedServer::start(&[]);
+    create_accounts(&server, &["tom"]);
+    run(&server, "group create coaches@ tom@");
+    run(&server, "group create all@ --everybody");
+    let report = bulk(&server, "username,groups\ntom,all;Board\n");
+    assert_eq!((&report["bad_rows"], &report["members_added"]), (&json!(0), &json!(1)), "{report}");
+    for group in ["coaches@", "board@"] {
+        assert_eq!(run(&server, &format!("group show {group}"))["size"], 1);
+    }
     stop(server);
 }

@@ -273,7 +273,7 @@ fn markup_and_formulas_stay_text() {
         ("room.config", format!("room={ROOM}&settings=roomname%3D%3D{markup}")),
         ("group.create", format!("group=sales@example.org&members={JULIET}&name={markup}")),
         ("token.create", format!("name={markup}")),
-        ("contact.add", format!("jid={JULIET}&contact=romeo&name={markup}")),
+        ("contact.add", format!("jid={JULIET}&contact=romeo@example.org&name={markup}")),
     ] {
         let response = console.post(&login, &format!("do/{operation}"), &form);
         assert!(response.status < 400, "{response:?}");
@@ -414,7 +414,7 @@ fn form_fails_if_the_password_changes_before_it_has_arrived() {
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
     let response: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
     // A very slow server may check the head only after the change.
-    let is_logged_out = response.iter().any(|line| line == "location: /console/login");
+    let is_logged_out = response.iter().any(|line| line.starts_with("location: /console/login"));
     assert!(response[0].starts_with("HTTP/1.1 403") || is_logged_out, "{response:?}");
     console.stop(&[]);
 }

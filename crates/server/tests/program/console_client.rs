@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use stentor_testkit::checked::CheckedServer;
+use stentor_testkit::process::free_address;
 
 pub(crate) const JULIET: &str = "juliet@example.org";
 pub(crate) const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
@@ -48,6 +49,18 @@ impl ConsoleFixture {
         let server = CheckedServer::start(&[&ports, settings].concat());
         server.ensure_account(JULIET);
         Self::from_server(server)
+    }
+
+    /// A server that knows the other server `far.example`, which is down.
+    pub(crate) fn with_unreachable_server() -> Self {
+        let servers = format!("{{ 'far.example' = '{}' }}", free_address().unwrap());
+        Self::with(&[
+            ("STENTOR__FEDERATION__ENABLED", "true"),
+            ("STENTOR__FEDERATION__LISTEN", "[]"),
+            ("STENTOR__FEDERATION__LISTEN_TLS", "['127.0.0.1:0']"),
+            ("STENTOR__FEDERATION__PRIVATE_ADDRESSES", "true"),
+            ("STENTOR__FEDERATION__SERVERS", &servers),
+        ])
     }
 
     pub(crate) fn from_server(server: CheckedServer) -> Self {
@@ -140,7 +153,7 @@ pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: 
     let _ = stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes());
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response);
-    let response = String::from_utf8(response).unwrap();
+    let response = String::from_utf8_lossy(&response);
     let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: {response}"));
     ConsoleResponse { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
 }

@@ -80,12 +80,15 @@ fn unescaped(html: &str) -> String {
     entities.iter().fold(html.to_owned(), |text, (entity, character)| text.replace(entity, character))
 }
 
-/// The values that a browser sends if nobody touches the form. Boxes are left out.
+/// The values that a browser sends if nobody touches the form. Boxes are left out. So is the form's id, since a test
+/// that sends a form again means a new submission.
 fn preset_fields(form: &str) -> String {
     let mut fields = Vec::new();
     for element in form.split('<') {
         let Some(name) = between(element, " name=\"", "\"") else { continue };
-        let value = if element.starts_with("textarea") {
+        let value = if name == "_form" {
+            None
+        } else if element.starts_with("textarea") {
             element.split_once(">\n").map(|(_, text)| text)
         } else if element.starts_with("input") && !element.contains("type=\"checkbox\"") {
             Some(between(element, " value=\"", "\"").unwrap_or_default())

@@ -30,7 +30,7 @@ fn default_number_of_streams_causes_no_warning() {
     assert!(about_streams.is_empty(), "{about_streams:?}");
 }
 
-/// With few file descriptors, the server refuses clients but still responds to the operator.
+/// With few file descriptors, the server closes silent connections, and still responds to the operator.
 #[test]
 fn operator_is_served_despite_few_descriptors() {
     let folder = initialised();
@@ -47,7 +47,7 @@ fn operator_is_served_despite_few_descriptors() {
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("text");
     let clients: Vec<_> = (0..300).map(|_| std::net::TcpStream::connect(address)).collect();
-    server.wait_for("too many connections; refused one");
+    server.wait_for("too many connections; closed one that had not logged in");
     assert!(run(folder.path(), &["status"]).status.success());
     drop(clients);
     assert!(run(folder.path(), &["stop", "--now"]).status.success());

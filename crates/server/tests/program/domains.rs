@@ -31,6 +31,14 @@ pub(crate) fn stop(mut server: CheckedServer) {
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 
+/// Waits until the first round of a job has ended.
+pub(crate) fn wait_for_job(server: &CheckedServer, name: &str) {
+    let has_run = |job: &Value| job["name"] == name && job["ended"].is_string();
+    wait_for(name, || {
+        server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().iter().any(has_run)
+    });
+}
+
 pub(crate) fn change_file(server: &CheckedServer, change: impl FnOnce(String) -> String) {
     let path = server.folder().join("stentor.toml");
     fs::write(&path, change(fs::read_to_string(&path).unwrap())).unwrap();
@@ -439,13 +447,16 @@ fn reload_adds_and_drops_hosts() {
     stop(server);
 }
 
-/// Measures the cost of an account at a stored domain: the entities loaded and the write sets stored for a login,
-/// and the entities loaded for a reload. Also returns the length of an error that names an unknown domain.
-pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
+/// The entities that a login loads, the write sets that it stores, and the bytes of two errors. Also checks the cost of a
+/// reload. The server must have just started.
+pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 3] {
     let count = || {
         let metrics = values(server.http.unwrap());
         [metrics["stentor_entities"], metrics["stentor_store_write_sets_total{outcome=\"committed\"}"]]
     };
+    // The conversions at the start write to the registry, whose entity then stays loaded for a second.
+    wait_for_job(server, "authors");
+    wait_for("no entity is loaded", || count()[0] == 0.0);
     let start = count();
     let client = TestClient::online(server, address("domains"), &format!("{account}/a"));
     let login = count();
@@ -453,10 +464,12 @@ pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
     let reload = count();
     // The second one can be stored after the command has ended.
     assert!(reload[1] - login[1] <= 2.0, "a reload stores two write sets: {login:?}, then {reload:?}");
+    assert!(reload[0] - login[0] <= 1.0, "a reload loads only the registry: {login:?}, then {reload:?}");
+    wait_for("the registry has stopped", || count()[0] == login[0]);
     drop(client);
     let error = server.command(&["user", "show", "nobody@nowhere.example"]).stderr.len()
         + server.command(&["user", "list", "--domain", "nowhere.example"]).stderr.len();
-    [login[0] - start[0], login[1] - start[1], reload[0] - login[0], error as f64]
+    [login[0] - start[0], login[1] - start[1], error as f64]
 }
 
 #[test]
@@ -477,7 +490,7 @@ fn ten_thousand_domains_add_no_login_cost() {
     server.ensure_account("two@d9999.many.example");
     let server = server.kill_and_restart();
     assert_eq!(costs(&server, "two@d9999.many.example"), with_one);
-    println!("entities and write sets of a login, entities of a reload, and bytes of errors: {with_one:?}");
+    println!("entities and write sets of a login, and bytes of errors: {with_one:?}");
     assert_eq!(server.run_json(&["domain", "list"]).as_array().unwrap().len(), 10_002);
     assert_eq!(server.run_json(&["status"])["stored_domains"], 10_000);
 

@@ -127,9 +127,21 @@ fn name_with_a_dot_means_the_account() {
     let login = console.log_in_by_link("");
     server.ensure_account("anna.chen@example.org");
     console.run(&format!("room create {ROOM} --owner {JULIET}"), "");
+    console.run("invitation create --name ida.neu", "");
+    for (operation, fields) in [
+        ("room.affiliate", "room=board&affiliation=outcast&person=ana.chen"),
+        ("room.affiliate", "room=board&affiliation=outcast&person=anna"),
+        ("block.add", "jid=juliet&address=ana.chen"),
+        ("contact.add", "jid=juliet&contact=ana.chen"),
+    ] {
+        let response = console.post(&login, &format!("do/{operation}"), fields);
+        assert!(response.status == 400 && response.body.contains("There is no account an"), "{response:?}");
+    }
     for (typed, expected) in [
         ("\u{feff}anna.chen ", "anna.chen@example.org"),
-        ("spam.example", "spam.example"),
+        ("spam.example.", "spam.example"),
+        ("ida.neu", "ida.neu@example.org"),
+        ("example.org", "example.org"),
         ("anna.chen.", "anna.chen"),
     ] {
         let form = format!("room=board&affiliation=member&person={}", encoded(typed));
@@ -139,6 +151,14 @@ fn name_with_a_dot_means_the_account() {
     }
     assert_fails(server, &format!("room affiliate {ROOM} anna.chen member"), "write anna.chen@example.org");
     assert_succeeds(server, &format!("room affiliate {ROOM} anna.chen. none"));
+    for (person, expected) in
+        [("ana.chen", "all users of the domain ana.chen"), ("ana@example.org", "has no account")]
+    {
+        let output =
+            String::from_utf8(server.command(&["room", "affiliate", ROOM, person, "outcast"]).stdout)
+                .unwrap();
+        assert!(output.contains(expected), "{output}");
+    }
     console.stop(&[]);
 }
 

@@ -1,8 +1,10 @@
 //! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
 
+mod dormant_rights;
 mod dry_run;
 mod ejabberd;
 mod erased_people;
+mod erasure;
 mod former_people;
 mod reports;
 mod second_run;
@@ -32,6 +34,17 @@ const KEYS: &str = r#"return { iteration_count = 4096; salt = "1e8994a3-5b22-4ed
 const MECHANISMS: &str = r#"mechanisms = ["SCRAM-SHA-1", "PLAIN", "EXTERNAL"]"#;
 const WEB: [(&str, &str); 2] =
     [("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"), ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]")];
+
+/// A server with an empty store of format level 7. An import stores there what 0.5.0 has stored.
+fn start_at_level_7() -> CheckedServer {
+    use sha2::Digest as _;
+    let server = CheckedServer::start(&[]);
+    let header = "{\"stentor_export\":8}\n";
+    let hash = data_encoding::HEXLOWER.encode(&sha2::Sha256::digest(header));
+    let backup = server.folder().join("empty");
+    fs::write(&backup, format!("{header}{}\n", json!({ "end": { "rows": 0, "sha256": hash } }))).unwrap();
+    server.kill_and_restore(&backup)
+}
 
 /// An entry of a list. Its text names its key.
 fn item(key: &str, second: usize, attributes: &str, more: &str) -> String {

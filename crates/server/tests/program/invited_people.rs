@@ -113,3 +113,28 @@ fn new_invitation_replaces_the_expired_one_of_a_spreadsheet() {
     assert_eq!(invited(&group), [("Ida Neu", false)]);
     console.stop(&[]);
 }
+
+#[test]
+fn lists_and_moves_of_groups_count_invited_people() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    apply(server, "Username,Groups\nida,U12\nlina,U12\nmia,U13\n", &[]);
+    run(server, "invitation create --group u12@");
+    let list = String::from_utf8(server.command(&["group", "list"]).stdout).unwrap();
+    assert!(list.contains("0 and 3 invited") && list.contains("0 and 1 invited"), "{list}");
+    assert_eq!(run(server, "group list --invited")[0]["invited_count"], 3);
+    let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
+    for page in ["groups", "groups?q=12", "groups?show=u12@example.org"] {
+        assert!(admin.open(page).contains("and 3 invited"), "{page}");
+    }
+    let form = admin.open("do/group.move-all?_suggest=yes");
+    assert!(form.contains("No next class for U13") && form.contains("0 members and 3 invited"), "{form}");
+    let result = admin.submit(&form, "");
+    assert!(result.contains("Moved 0 accounts and 3 invited people"), "{result}");
+    assert!(admin.open("groups").contains("and 4 invited"));
+    assert_eq!(run(server, "group move u13@ u12@ ida@")["invited"], 1);
+    let deletion = admin.follow(&admin.open("groups?show=u13@example.org"), "Delete");
+    assert!(deletion.contains("and 3 invited"), "{deletion}");
+    assert_eq!(run(server, "group show u12@ --invited")["invited"][0]["jid"], "ida@example.org");
+    console.stop(&[]);
+}

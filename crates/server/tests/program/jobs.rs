@@ -15,7 +15,9 @@ fn overview_shows_each_job_and_its_failure() {
     let server = web::start();
     let receiver = MockService::start();
     let jobs = || server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().clone();
-    for name in ["certificates", "domains", "keystore", "retention", "authors", "trash", "uploads"] {
+    for name in
+        ["certificates", "domains", "keystore", "retention", "authors", "cleanups", "trash", "uploads"]
+    {
         let works =
             |job: &Value| job["name"] == name && job["is_in_charge"] == true && job["error"].is_null();
         wait_for(name, || jobs().iter().any(works));
@@ -41,7 +43,7 @@ fn overview_shows_each_job_and_its_failure() {
 
     change_file(&server, |text| text.replace(&webhook, ""));
     assert_succeeds(&server, "reload");
-    wait_for("the couriers end", || jobs().len() == 7);
+    wait_for("the couriers end", || jobs().len() == 8);
     stop(server);
 }
 

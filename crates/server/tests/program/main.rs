@@ -9,6 +9,7 @@ mod api;
 mod archives;
 mod audit;
 mod backups;
+mod bans;
 mod bots;
 mod bucket;
 mod bytestreams;
@@ -19,6 +20,8 @@ mod confirmations;
 mod consequences;
 mod console;
 mod console_client;
+mod console_deletions;
+mod console_results;
 mod console_steps;
 mod delegation;
 mod descriptors;
@@ -43,17 +46,22 @@ mod managed_databases;
 mod many_people;
 mod member_files;
 mod metrics;
+mod mutes;
 mod names;
 mod overview;
 mod people;
 mod permits;
+mod person_export;
 mod postgres;
 mod providers;
 mod push;
+mod registration_waves;
+mod relayed_spam;
 mod released;
 mod reloads;
 mod report_pages;
 mod restricted_groups;
+mod resubmission;
 mod revocations;
 mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
@@ -65,10 +73,12 @@ mod sessions;
 mod settings;
 mod setup_calls;
 mod sheet;
+mod silent_connections;
 mod stores;
 mod stories;
 mod storms;
 mod suspensions;
+mod tables;
 mod threads;
 mod trash;
 mod trusted_cas;
@@ -115,11 +125,8 @@ fn server_starts_reloads_and_stops() {
 
     let file = folder.join("stentor.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
-    std::fs::write(
-        &file,
-        text.replace("#depth_max = 64", "depth_max = 32").replace("#keep = true", "keep = false"),
-    )
-    .expect("written");
+    let changed = text.replace("[[host]]\n", "[[host]]\nkeep = false\n") + "[limits]\ndepth_max = 32\n";
+    std::fs::write(&file, changed).expect("written");
     server.signal(Signal::HUP);
     assert_eq!(server.wait_for("setting changed")["setting"], "limits.depth_max");
     assert_eq!(server.wait_for("setting needs a restart")["setting"], "host.example.org.keep");

@@ -39,10 +39,16 @@ impl Pooler {
         psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
     }
 
-    fn has_waiting_client(&self) -> bool {
+    /// Runs a command of PgBouncer's own console.
+    fn console(&self, command: &str) -> String {
         let console = self.url.replace("6432/postgres", "6432/pgbouncer");
-        let clients = Command::new("psql").args([&console, "-XAtc", "SHOW CLIENTS"]).output().unwrap();
-        String::from_utf8_lossy(&clients.stdout).contains("|waiting|")
+        let output = Command::new("psql").args([&console, "-XAtc", command]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn waiting_clients(&self) -> usize {
+        self.console("SHOW CLIENTS").matches("|waiting|").count()
     }
 
     /// Like [`Self::request`], and waits until it has one.
@@ -85,6 +91,33 @@ fn check_measures_the_mode_and_the_size_of_a_pool() {
 
 #[test]
 #[ignore = "needs PostgreSQL, PgBouncer"]
+fn check_names_the_limit_on_clients_if_that_is_too_low() {
+    let postgres = TestDatabase::postgres();
+    let pooler = Pooler::start(&postgres, "session", 20);
+    pooler.console("SET max_client_conn = 8");
+    let (code, said) = check(&postgres, &[(URL, &pooler.url), ("STENTOR__STORE__READERS", "4")]);
+    assert!(code == Some(1) && said.contains("max_client_conn") && !said.contains("pool_size"), "{said}");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL, PgBouncer"]
+fn retries_take_one_place_in_the_queue_of_a_full_pool() {
+    let postgres = TestDatabase::postgres();
+    let pooler = Pooler::start(&postgres, "session", 1);
+    let mut other = pooler.occupy();
+    let folder = with_certificates();
+    let mut server =
+        ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], &[(URL, &pooler.url)]));
+    // It is logged after the second attempt.
+    server.wait_for("waiting for a free connection to the database; change a setting in the reason field");
+    assert_eq!(pooler.waiting_clients(), 1);
+    pooler.console("SET default_pool_size = 40");
+    other.wait().unwrap();
+    server.wait_for("ready");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL, PgBouncer"]
 fn member_says_that_it_waits_for_a_connection_and_keeps_its_lease() {
     let postgres = TestDatabase::postgres();
     let pooler = Pooler::start(&postgres, "session", 15);
@@ -107,7 +140,7 @@ fn member_says_that_it_waits_for_a_connection_and_keeps_its_lease() {
 
     // One of these has to wait, so the pool is full. A backup needs a connection of its own.
     let occupied: Vec<_> = (0..15).map(|_| pooler.request()).collect();
-    wait_for("the pool is full", || pooler.has_waiting_client());
+    wait_for("the pool is full", || pooler.waiting_clients() > 0);
     let mut backup = stentor(folder.path(), &["backup", "kept"]).stdout(Stdio::null()).spawn().unwrap();
     server.wait_for(waiting);
     let status = String::from_utf8(run(folder.path(), &["status"]).stdout).unwrap();

@@ -114,12 +114,13 @@ fn selecting_everybody_locks_no_administrator_out() {
     console.server.ensure_account("romeo@example.org");
     console.run(&format!("admin add {JULIET} --role administer"), "");
     let login = console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(PASSWORD)));
-    for (login, reason) in
-        [(login.unwrap(), "it is your own account"), (console.log_in_by_link(""), "the last administrator")]
-    {
+    for (login, count, reason) in [
+        (login.unwrap(), "Disabled 1 account.", "it is your own account"),
+        (console.log_in_by_link(""), "Disabled 0 accounts; 1 needed no change.", "the last administrator"),
+    ] {
         let admin = ConsoleUser::new(&console, login);
         let result = admin.submit(&admin.select(&admin.open("accounts"), "_all=yes", "Disable"), "");
-        assert!(result.contains("Disabled 1 account.") && result.contains(reason), "{result}");
+        assert!(result.contains(count) && result.contains(reason), "{result}");
     }
     let moderator = ConsoleUser::new(&console, console.log_in_by_link("--role moderate"));
     let list = moderator.open("accounts");

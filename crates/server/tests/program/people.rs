@@ -108,7 +108,7 @@ fn table_report_says_what_was_read_and_set() {
     assert_eq!(invitation_count(), 1);
     import(b"username,password\nerik,a long password\n", &["created: 1;"]);
     assert_eq!(invitation_count(), 0);
-    import(b"username,name\ndora,Dora M\xfcller\n", &["\"CSV UTF-8\""]);
+    import(b"username,name\ndora,Dora M\xfcller\n", &["the file is read as windows-1252", "bad rows: 0"]);
     console.stop(&[]);
 }
 
@@ -140,5 +140,58 @@ fn menu_hides_what_is_not_configured() {
     assert!(has_entry("scripts"));
     let has_warnings = |query: &str| console.get(&login, query).body.contains("Recent warnings");
     assert_eq!(["", "?live=yes"].map(has_warnings), [true, true]);
+    console.stop(&[]);
+}
+
+#[test]
+fn assigned_name_is_shown_and_found_beside_the_chosen_one() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    let text = |words: &[&str]| String::from_utf8(server.command(words).stdout).unwrap();
+    let finds = |name: &str| text(&["user", "search", name]).contains(JULIET);
+    // The index exists before she has a name.
+    wait_for("the index", || finds("juliet"));
+    server.run_json(&["profile", "change", JULIET, "--name", "Mia Hartmann"]);
+    console.run(&format!("group create 6a@example.org {JULIET}"), "");
+    console.run(&format!("room create 6a@rooms.example.org --owner {JULIET}"), "");
+    let mut juliet = TestClient::bound(server, address("people"), &format!("{JULIET}/a"));
+    send_iq(&mut juliet, "", "set", "<vCard xmlns='vcard-temp'><FN>Noah Becker</FN></vCard>");
+    let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>";
+    let block =
+        format!("<block xmlns='urn:xmpp:blocking'><item jid='bot@spam.example'>{report}</item></block>");
+    send_iq(&mut juliet, "", "set", &block);
+    wait_for("both names", || finds("Becker") && finds("Hartmann"));
+    wait_for("the report", || text(&["report", "list"]).contains(JULIET));
+
+    for command in [
+        "user list",
+        "user search hartmann",
+        "user show juliet@example.org",
+        "profile list juliet@example.org",
+        "group show 6a@example.org",
+        "room show 6a@rooms.example.org",
+        "report list",
+    ] {
+        let output = text(&Vec::from_iter(command.split(' ')));
+        assert!(output.contains("Mia Hartmann (own name: Noah Becker)"), "{command}: {output}");
+    }
+    let found = &server.run_json(&["user", "search", "hartmann"])["entries"][0];
+    assert!(found["name"].as_str().unwrap().starts_with("Noah Becker"), "{found}");
+    assert_eq!([&found["assigned_name"], &found["chosen_name"]], ["Mia Hartmann", "Noah Becker"]);
+    let [administrator, reader] = ["", "--role read"].map(|options| console.log_in_by_link(options));
+    for page in [
+        "accounts?q=hartmann",
+        "accounts?show=juliet@example.org",
+        "groups?show=6a@example.org",
+        "rooms?show=6a@rooms.example.org",
+        "sessions",
+        "reports",
+        "do/group.create",
+    ] {
+        let body = console.get(&administrator, page).body;
+        assert!(body.contains("Mia Hartmann") && body.contains("own name: Noah Becker"), "{page}: {body}");
+        assert!(!console.get(&reader, page).body.contains("Hartmann"), "{page}");
+    }
+    drop(juliet);
     console.stop(&[]);
 }

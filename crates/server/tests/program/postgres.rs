@@ -168,6 +168,19 @@ fn unfinished_write_is_reported_until_it_is_committed() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+fn idle_single_server_without_its_database_is_not_shown_as_serving() {
+    let postgres = TestDatabase::postgres();
+    let folder = initialised();
+    let folder = folder.path();
+    let _server = monitored(&postgres, folder, &[]);
+    warnings_in_state(folder, "serving");
+    drop(postgres);
+    let warnings = warnings_in_state(folder, "stalled");
+    assert_matches!(&warnings[..], [text] if text.contains("has not responded"));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
 fn member_without_its_database_is_not_shown_as_serving() {
     let postgres = TestDatabase::postgres();
     let folder = with_certificates();

@@ -60,7 +60,7 @@ fn exists(server: &CheckedServer, username: &str) -> bool {
 }
 
 /// Kills the server, and restores a backup in place of its store. Returns the new server, and what the restore has kept.
-fn go_back(server: CheckedServer, arguments: &str) -> (CheckedServer, Value) {
+pub(crate) fn go_back(server: CheckedServer, arguments: &str) -> (CheckedServer, Value) {
     let mut kept = Value::Null;
     let server = server.kill_and_restart_after(|server| {
         fs::remove_dir_all(server.folder().join("data/store")).unwrap();
@@ -86,6 +86,8 @@ fn restore_keeps_each_kind_of_revocation_unless_it_goes_back_entirely() {
         ["lost", "forgiven", "ann"].map(|username| new_device_token(&server, username));
     let picture =
         web::upload(&server, &mut TestClient::bound(&server, address("upload"), "ann@example.org/a"));
+    let spam =
+        web::upload(&server, &mut TestClient::bound(&server, address("upload"), "troll@example.org/a"));
     let archive = |server: &CheckedServer| {
         String::from_utf8(server.command(&["archive", "export", "ann@example.org"]).stdout).unwrap()
     };
@@ -145,6 +147,8 @@ fn restore_keeps_each_kind_of_revocation_unless_it_goes_back_entirely() {
     });
     assert_eq!(observe(&server), expected, "{kept}");
     assert!(!exists(&server, "eva") && !web::is_served(&server, &picture));
+    assert!(!web::is_served(&server, &spam));
+    assert_eq!(kept.to_string().matches("stays deleted").count(), 2, "also the ban's file: {kept}");
     for named in [
         "pat@example.org keeps its changed password",
         "eva@example.org stays erased",

@@ -12,8 +12,8 @@ const MEMBER: &str = include_str!("../../../../config/cluster.toml");
 const BEGINNING: &str = "\
 # Settings
 
-All settings are in one file. With the Debian package, this is `/etc/stentor/stentor.toml`. `stentor init` writes the file
-with all settings, their defaults and the explanations below. `stentor check` reports each error in it with its line number.
+All settings are in one file. With the Debian package, this is `/etc/stentor/stentor.toml`. `stentor init` writes a short one,
+to which you add what you need. `stentor check` reports each error in it with its line number.
 
 After a change, run `stentor reload`. It lists the changes that need a restart. Below, such settings are marked *restart*.
 

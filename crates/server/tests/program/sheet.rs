@@ -267,16 +267,12 @@ fn odd_names_survive_export_and_import() {
 
 /// LibreOffice Calc 7.4 has saved both files from one sheet: with commas in UTF-8, and with semicolons in Windows-1252.
 #[test]
-fn libreoffice_files_are_imported_in_utf_8_and_refused_in_windows_1252() {
+fn libreoffice_files_are_imported_in_utf_8_and_in_windows_1252() {
     let default: &[u8] = include_bytes!("sheets/libreoffice-default.csv");
     let german: &[u8] = include_bytes!("sheets/libreoffice-german.csv");
-    // Each byte of this file is also the code point of its character.
-    let german_in_utf_8: String = german.iter().copied().map(char::from).collect();
-    for file in [default, german_in_utf_8.as_bytes()] {
+    for file in [default, german] {
         let console = ConsoleFixture::start();
         let server = &console.server;
-        let refused = server.command_with(&["user", "bulk", "-"], german);
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("save it as UTF-8"), "{refused:?}");
         let imported = server.command_with(&["user", "bulk", "-"], file);
         let report = String::from_utf8_lossy(&imported.stdout);
         assert!(report.contains("created: 3; exist already: 0; bad rows: 0"), "{imported:?}");
@@ -321,7 +317,7 @@ fn name_finds_its_accented_account_and_a_new_one_gets_ascii() {
     let again = server.command(&["user", "onboard", "José García", "--password", PASSWORD]);
     assert!(String::from_utf8_lossy(&again.stderr).contains("josé.garcía is taken"), "{again:?}");
     let workbook = server.command_with(&["sheet", "import", "-"], b"PK\x03\x04\x14\xff");
-    assert!(String::from_utf8_lossy(&workbook.stderr).contains("is not a CSV file"), "{workbook:?}");
+    assert!(String::from_utf8_lossy(&workbook.stderr).contains("the file is damaged"), "{workbook:?}");
     console.stop(&[]);
 }
 

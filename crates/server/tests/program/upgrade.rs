@@ -85,6 +85,27 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 
+#[test]
+fn restore_from_before_the_finish_names_what_it_cannot_keep() {
+    let server = CheckedServer::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
+    server.ensure_account("pest@example.org");
+    server.run_json(&["backup", "before"]);
+    server.run_json(&FINISH);
+    server.run_json(&["user", "mute", "pest@example.org", "1d"]);
+    let server = server.kill_and_restart_after(|server| {
+        fs::remove_dir_all(server.folder().join("data/store")).unwrap();
+        let restored = server.command(&["restore", "before"]);
+        let [kept, warnings] =
+            [restored.stdout, restored.stderr].map(|text| String::from_utf8(text).unwrap());
+        assert!(restored.status.success() && !kept.contains("muted"), "{kept}{warnings}");
+        assert!(
+            warnings.contains("repeat this mute: pest@") && warnings.contains("--list-undone"),
+            "{warnings}"
+        );
+    });
+    stop(server);
+}
+
 /// The days until the upgrade finishes by itself, by a clock that is `days_ahead`. `None` if it does not.
 fn days_until_finish(server: &CheckedServer, days_ahead: u64) -> Option<u64> {
     let overview = server.run_json(&["overview"]);

@@ -57,7 +57,10 @@ fn s091_similar_name_is_refused() {
     let table = server.folder().join("accounts.csv");
     std::fs::write(&table, format!("jid,password\nkim@example.net,{PASSWORD}\n")).unwrap();
     let output = server.command(&["user", "bulk", table.to_str().unwrap()]);
-    assert!(String::from_utf8_lossy(&output.stdout).contains("an invitation reserves"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("the earlier invitation for kim@"),
+        "{output:?}"
+    );
     server.ensure_account("ju1iet@example.org");
     // The name of a removed account is free again.
     assert!(server.command(&["user", "delete", "paypal@example.net"]).status.success());

@@ -4,6 +4,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::s3::TestS3Server;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use stentor_testkit::checked::web::{exchange, is_served, put, request, slot, start, status, upload};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
 use stentor_testkit::client::TestClient;
@@ -352,10 +354,17 @@ fn number_of_bosh_sessions_is_a_setting() {
     let begin = "<body xmlns='http://jabber.org/protocol/httpbind' rid='1' to='example.org' wait='50' hold='1' \
                  ver='1.6' xmpp:version='1.0' xmlns:xmpp='urn:xmpp:xbosh'/>";
     let first = bosh(&server, begin);
-    let second = bosh(&server, begin);
-    assert!(first.contains(" sid='") && second.contains("policy-violation"), "{first}\n{second}");
     let sid = first.split(" sid='").nth(1).and_then(|rest| rest.split('\'').next()).expect("an id");
+    // A session without a login would make way.
+    server.ensure_account("bosh@example.org");
+    let plain = BASE64.encode(format!("\0bosh\0{PASSWORD}"));
+    let auth = format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>");
+    let login =
+        format!("<body xmlns='http://jabber.org/protocol/httpbind' rid='2' sid='{sid}'>{auth}</body>");
+    let success = bosh(&server, &login);
+    let second = bosh(&server, begin);
+    assert!(success.contains("<success") && second.contains("policy-violation"), "{success}\n{second}");
     let end =
-        format!("<body xmlns='http://jabber.org/protocol/httpbind' rid='2' sid='{sid}' type='terminate'/>");
+        format!("<body xmlns='http://jabber.org/protocol/httpbind' rid='3' sid='{sid}' type='terminate'/>");
     bosh(&server, &end);
 }

@@ -21,7 +21,7 @@ use stentor_engine::{
     ClusterMemberId, CommandReply, CommitOffer, EntityCommand, EntityEvent, EntityKey, Epoch, OutgoingEffect,
     Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, WriteSet,
 };
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, Stanza};
 
 /// The pending requests of one member.
 pub(crate) type SimRequests = PendingRequests<SimRequester>;
@@ -193,6 +193,15 @@ impl ArbiterDriver for SimDriver<'_> {
 
     fn set_timer(&mut self, milliseconds: u64, timer: ArbiterTimer) {
         self.sim.after(milliseconds, ClusterMemberEvent::Timer(self.arbiter.state.number(), timer));
+    }
+
+    fn schedule_broadcasts(&mut self) {
+        self.sim.after(1, ClusterMemberEvent::Broadcasts(self.arbiter.state.number()));
+    }
+
+    /// Receivers are behind for an eighth of the time.
+    fn is_broadcast_paused(&self, _: &Stanza) -> bool {
+        (self.now() / 16).is_multiple_of(8)
     }
 
     /// Not used: no user of the simulator changes a password.

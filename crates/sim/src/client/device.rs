@@ -13,8 +13,6 @@ use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 const ITEM: &str = "p:";
 /// The prefix of the ids of requests that change a subscription. Their number follows.
 const SUBSCRIPTION: &str = "subscription:";
-/// The time in ms after the end of faults and load when the last item is published. All inboxes are empty by then.
-const FINAL_ITEM_DELAY: u64 = 340_000;
 
 /// The items that clients of a single server publish. More could fill an inbox that the plan takes for large enough.
 const ITEMS_MAX: usize = 100;
@@ -40,6 +38,11 @@ fn item(text: &str) -> Option<SimMessageId> {
 fn notified_item(stanza: &str) -> Option<SimMessageId> {
     let (_, rest) = stanza.split_once("<item id='")?;
     item(rest.split('\'').next()?)
+}
+
+/// True for the notice that notifications were dropped.
+fn is_gap_notice(stanza: &str) -> bool {
+    stanza.contains(" id='offline-dropped-notifications-")
 }
 
 /// The client with a stable resource to which the message in this log entry is addressed.
@@ -84,8 +87,11 @@ impl SimContext {
             return;
         }
         let text = String::from_utf8_lossy(stanza);
-        if let Some((devices, id)) = self.devices.as_mut().zip(notified_item(&text)) {
-            devices.on_handed_over(client, id, self.history.position_in_node(id), text.contains("<body>"));
+        let Some(devices) = &mut self.devices else { return };
+        if let Some(id) = notified_item(&text) {
+            devices.on_handed_over(client, id);
+        } else if is_gap_notice(&text) {
+            devices.on_gap_notice(client, self.history.newest_position_in_node());
         }
     }
 
@@ -133,7 +139,7 @@ impl SimClient {
             self.create_node(sim);
             return;
         }
-        // The notice of a gap belongs to a subscription, and would end with it.
+        // A relay's notice of a gap belongs to a subscription, and would end with it.
         let may_renew = sim.plan.has_room_in_inboxes();
         let subscribes = match (devices.subscription(self.index), sim.random.below(6)) {
             (SubscriptionState::Absent, _) if self.may_subscribe() => true,
@@ -169,19 +175,10 @@ impl SimClient {
 
     fn publish_item(&mut self, sim: &mut SimContext) {
         let (Some(devices), Some(jid)) = (&mut sim.devices, &self.jid) else { return };
-        let SimMessageId { client, n } = devices.next_item_id(self.index, sim.is_ending);
+        let SimMessageId { client, n } = devices.next_item_id(self.index);
         let id = format!("{ITEM}{client}:{n}");
         let inner = format!("<publish node='n'><item id='{id}'><a xmlns='urn:example'/></item></publish>");
         self.send(None, node_request(jid.as_str(), &id, &inner), sim);
-    }
-
-    /// Publishes one item when everything is idle. Its notification reports the gaps that are not reported yet.
-    pub(super) fn publish_final_item(&mut self, sim: &mut SimContext) {
-        let is_late = sim.queue.now() > sim.plan.length + FINAL_ITEM_DELAY;
-        if is_late && sim.devices.as_ref().is_some_and(|devices| devices.has_node && !devices.has_final_item)
-        {
-            self.publish_item(sim);
-        }
     }
 
     /// Handles the response to a request that creates the node, changes a subscription, or publishes an item.
@@ -219,11 +216,14 @@ impl SimClient {
                 let notification = NodeNotification {
                     position: sim.history.position_in_node(id),
                     is_last_item: devices.last_items.contains(&(message_id, id)),
-                    reports_gap: stanza.has_child("body", ns::CLIENT),
                 };
                 sim.coverage.last_items += u64::from(notification.is_last_item);
-                sim.coverage.gap_notices += u64::from(notification.reports_gap);
                 devices.on_notification(ObservedDelivery { id, client, stream, is_delayed }, notification)
+            }
+            (None, None) if is_gap_notice(&text) => {
+                sim.coverage.gap_notices += 1;
+                devices.on_gap_notice(client, sim.history.newest_position_in_node());
+                Ok(())
             }
             // A message that is only in memory can reach a client as a copy, and later from the log.
             (None, Some(_)) if is_copy && !sim.plan.stores_messages => {

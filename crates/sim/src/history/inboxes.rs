@@ -50,7 +50,7 @@ impl InboxModel {
     /// Adds an open entry of a log, if it is one of an inbox.
     pub(super) fn restore(&mut self, owner: &EntityKey, id: LogId, entry: &[u8]) {
         // A notice does not count towards the limit.
-        if is_notice(entry, "notices") {
+        if is_notice(entry, "notices") || is_notice(entry, "notifications") {
             return;
         }
         if is_notice(entry, "archived") {

@@ -15,6 +15,11 @@ impl MessageHistory {
         }
     }
 
+    /// The position of the node's newest durable item.
+    pub(crate) fn newest_position_in_node(&self) -> u64 {
+        self.items.len() as u64
+    }
+
     /// The position of an item in the node, counted from 1. It is 0 if the item is not durable.
     pub(crate) fn position_in_node(&self, id: SimMessageId) -> u64 {
         self.items.get(&id).copied().unwrap_or_default()

@@ -11,7 +11,8 @@
 //! rarer.
 //!
 //! Two threads keep the worker from delaying commits: `writeback.rs` syncs its tables in small steps, and `cleanup.rs`
-//! frees what it has replaced. `priority.rs` keeps it from taking the arbiters' CPU time.
+//! frees what it has replaced. A sealed memtable wakes them. `priority.rs` keeps the worker from taking the arbiters' CPU
+//! time.
 
 mod cleanup;
 mod manifest;
@@ -39,7 +40,7 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use writeback::TableWriteback;
+use writeback::{TableWriteback, WRITEBACK_INTERVAL};
 
 /// The size at which the memtable is sealed. It must be below fjall's own limit of 64 MiB. A larger memtable makes each
 /// insertion slower and each flush longer. A smaller one causes more merges.
@@ -65,10 +66,10 @@ pub(crate) struct FjallTable(Arc<FjallShared>);
 struct FjallShared {
     /// The threads must be the first fields, so that they end before the database is closed.
     writeback: PeriodicThread,
-    _cleanup: PeriodicThread,
+    cleanup: PeriodicThread,
     opened: Arc<SharedDatabase>,
-    /// The result of the last cleanup.
-    memory: Arc<Mutex<StoreMemory>>,
+    /// The memory in use when it was last known.
+    memory: Mutex<StoreMemory>,
     repairing: Mutex<()>,
     cache_bytes: u64,
     /// Must be the last field: fields are dropped in this order, so the directory is unlocked after the engine is
@@ -94,26 +95,20 @@ impl FjallTable {
     /// Opens or creates the database in the directory's folder for engine files.
     pub(crate) fn open(directory: StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
         let opened = Arc::new(RwLock::new(Ok(OpenDatabase::new(&directory, cache_bytes)?)));
-        let memory = Arc::new(Mutex::new(StoreMemory::default()));
-        let writeback = PeriodicThread::start("store-writeback", {
+        let writeback = PeriodicThread::start("store-writeback", WRITEBACK_INTERVAL, {
             let opened = Arc::clone(&opened);
             let mut writeback = TableWriteback::default();
             move || writeback.step(&opened)
         })?;
-        let cleanup = PeriodicThread::start("store-cleanup", {
+        let cleanup = PeriodicThread::start("store-cleanup", CLEANUP_INTERVAL, {
             let opened = Arc::clone(&opened);
-            let memory = Arc::clone(&memory);
-            move || {
-                let in_use = cleanup::clean_up(&opened);
-                *memory.lock() = in_use;
-                CLEANUP_INTERVAL
-            }
+            move || cleanup::clean_up(&opened)
         })?;
         Ok(Self(Arc::new(FjallShared {
             writeback,
-            _cleanup: cleanup,
+            cleanup,
             opened,
-            memory,
+            memory: Mutex::default(),
             repairing: Mutex::default(),
             cache_bytes,
             directory,
@@ -122,6 +117,11 @@ impl FjallTable {
 
     fn opened(&self) -> RwLockReadGuard<'_, Result<OpenDatabase, StoreError>> {
         self.0.opened.read()
+    }
+
+    fn wake_threads(&self) {
+        self.0.writeback.wake();
+        self.0.cleanup.wake();
     }
 
     /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
@@ -144,6 +144,7 @@ impl FjallTable {
         *open_database = Err(StoreError::Engine("a repair was interrupted".to_owned()));
         let rewritten = damaged.iter().try_for_each(|path| salvage::rewrite(&directory.files(), path));
         *open_database = OpenDatabase::new(directory, *cache_bytes);
+        self.wake_threads();
         if let (Err(_), Ok(open_database)) = (&rewritten, &*open_database) {
             open_database.repair.call_once(|| {});
         }
@@ -195,6 +196,11 @@ impl OpenDatabase {
             retained: Mutex::default(),
             previous_memtable_bytes: AtomicU64::new(0),
         })
+    }
+
+    /// True while the worker has a memtable to flush, or merges tables.
+    fn is_worker_busy(&self) -> bool {
+        self.rows.sealed_memtable_count() > 0 || self.database.active_compactions() > 0
     }
 
     /// Passes a full memtable to the worker, which flushes it. Returns whether it did.
@@ -297,24 +303,26 @@ impl OrderedTable for FjallTable {
         }
         let has_sealed = committed?;
         if has_sealed {
-            self.0.writeback.wake();
+            self.wake_threads();
         }
         Ok(())
     }
 
     fn memory(&self) -> StoreMemory {
-        *self.0.memory.lock()
+        let mut memory = self.0.memory.lock();
+        if let Some(in_use) = cleanup::memory_in_use(&self.0.opened) {
+            *memory = in_use;
+        }
+        *memory
     }
 
     fn release_memory(&self) -> Result<(), StoreError> {
         let disk = rustix::fs::statvfs(self.0.directory.files()).map_err(std::io::Error::from)?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < IDLE_FLUSH_FREE_BYTES_MIN {
-            return Ok(());
+        if disk.f_bavail.saturating_mul(disk.f_frsize) >= IDLE_FLUSH_FREE_BYTES_MIN {
+            self.opened().as_ref()?.seal_if_idle()?;
         }
-        let has_sealed = self.opened().as_ref()?.seal_if_idle()?;
-        if has_sealed {
-            self.0.writeback.wake();
-        }
+        // Also if nothing was sealed: on busy cores, the worker may have begun a merge after the threads went to sleep.
+        self.wake_threads();
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Why a connection could not be opened, and which setting changes that.
 
 use super::config::PostgresContext;
-use super::error::DatabaseError;
+use super::error::{ConnectionLimit, DatabaseError};
 use rustls::CertificateError;
 use std::error::Error as _;
 use std::io;
@@ -22,8 +22,7 @@ pub(super) enum ConnectFailure {
     /// The user does not exist, or no rule admits it.
     NotAdmitted,
     UnknownDatabase,
-    DatabaseFull,
-    PoolerFull,
+    Full(ConnectionLimit),
     Standby,
 }
 
@@ -59,11 +58,14 @@ impl ConnectFailure {
         let message = message.to_lowercase();
         let says = |texts: &[&str]| texts.iter().any(|text| message.contains(text));
         Some(match *code {
-            SqlState::TOO_MANY_CONNECTIONS => Self::DatabaseFull,
+            SqlState::TOO_MANY_CONNECTIONS => Self::Full(ConnectionLimit::Database),
             SqlState::INVALID_PASSWORD => Self::Password,
             SqlState::INVALID_AUTHORIZATION_SPECIFICATION => Self::NotAdmitted,
             SqlState::INVALID_CATALOG_NAME => Self::UnknownDatabase,
-            _ if says(&["max_client_conn", "query_wait_timeout", "max client"]) => Self::PoolerFull,
+            _ if says(&["max_client_conn", "max client connections"]) => {
+                Self::Full(ConnectionLimit::PoolerClients)
+            }
+            _ if says(&["query_wait_timeout", "max client"]) => Self::Full(ConnectionLimit::PoolSize),
             _ if says(&["authentication failed"]) => Self::Password,
             _ if says(&["ssl required", "no such user"]) => Self::NotAdmitted,
             _ if says(&["no such database"]) => Self::UnknownDatabase,
@@ -74,7 +76,7 @@ impl ConnectFailure {
     /// Adds the advice to an error with this cause.
     pub(super) fn explain(self, error: DatabaseError, context: &PostgresContext) -> DatabaseError {
         let error = match self {
-            Self::DatabaseFull | Self::PoolerFull => DatabaseError::NoConnection(error.to_string()),
+            Self::Full(limit) => DatabaseError::NoConnection(error.to_string(), limit),
             _ => error,
         };
         if context.is_store { error.with_advice(&self.advice(context.connections_max())) } else { error }
@@ -82,12 +84,13 @@ impl ConnectFailure {
 
     /// `connections` is the most that this server opens.
     fn advice(self, connections: u64) -> String {
-        let too_few = |limit: &str| {
-            format!("raise {limit} to {connections} for each server, or lower store.readers and store.lanes")
-        };
         let advice = match self {
-            Self::DatabaseFull => return too_few("the database's max_connections"),
-            Self::PoolerFull => return too_few("the pooler's pool_size and max_client_conn"),
+            Self::Full(limit) => {
+                return format!(
+                    "raise {} to {connections} for each server, or lower store.readers and store.lanes",
+                    limit.setting()
+                );
+            }
             Self::Address => "check the host and the port in store.url, and the firewall",
             Self::UnknownIssuer => {
                 "its certificate is not from a trusted CA: save the CA certificate of the database's provider in a \
@@ -111,16 +114,17 @@ impl ConnectFailure {
 
 #[cfg(test)]
 mod tests {
-    use super::ConnectFailure::{DatabaseFull, NotAdmitted, Password, PoolerFull, UnknownDatabase};
+    use super::ConnectFailure::{Full, NotAdmitted, Password, UnknownDatabase};
+    use super::ConnectionLimit::{Database, PoolSize, PoolerClients};
     use super::*;
 
     #[test]
     fn refusals_of_poolers_are_recognized() {
         for (code, message, expected) in [
-            ("53300", "sorry, too many clients already", Some(DatabaseFull)),
-            ("08P01", "no more connections allowed (max_client_conn)", Some(PoolerFull)),
-            ("XX000", "Max client connections reached", Some(PoolerFull)),
-            ("XX000", "(EMAXCONNSESSION) max clients reached in session mode", Some(PoolerFull)),
+            ("53300", "sorry, too many clients already", Some(Full(Database))),
+            ("08P01", "no more connections allowed (max_client_conn)", Some(Full(PoolerClients))),
+            ("XX000", "Max client connections reached", Some(Full(PoolerClients))),
+            ("XX000", "(EMAXCONNSESSION) max clients reached in session mode", Some(Full(PoolSize))),
             ("08P01", "SASL authentication failed", Some(Password)),
             ("08P01", "SSL required", Some(NotAdmitted)),
             ("08P01", "no such database: chat", Some(UnknownDatabase)),

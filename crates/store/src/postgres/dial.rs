@@ -3,9 +3,11 @@
 
 use super::config::PostgresContext;
 use super::connect_failure::ConnectFailure;
-use super::error::DatabaseError;
+use super::error::{ConnectionLimit, DatabaseError};
 use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -50,21 +52,31 @@ impl fmt::Display for PostgresEndpoint {
     }
 }
 
+/// The logins of one session for which a pooler had no free connection, by the address of a host or the path of a socket.
+///
+/// PgBouncer does not notice that a waiting client has gone, and keeps its slot for two minutes. So the next attempt
+/// continues such a login instead of adding another.
+#[derive(Default)]
+pub(super) struct QueuedLogins(Mutex<HashMap<String, RawConnection>>);
+
 /// Connects to the first host that accepts writes.
 pub(super) async fn connect_any(context: &PostgresContext) -> Result<RawConnection, DatabaseError> {
-    first(context.endpoints.iter().map(|endpoint| connect(context, endpoint))).await
+    let queued = QueuedLogins::default();
+    first(context.endpoints.iter().map(|endpoint| connect(context, endpoint, &queued))).await
 }
 
 /// Connects to a host, if it accepts writes.
 pub(super) async fn connect(
     context: &PostgresContext,
     endpoint: &PostgresEndpoint,
+    queued: &QueuedLogins,
 ) -> Result<RawConnection, DatabaseError> {
-    let with = async |config| connect_host(context, config, endpoint).await;
+    let with = async |config| connect_host(context, config, endpoint, queued).await;
     let (config, verbatim) = context.configs();
     match (with(&config).await, &verbatim) {
+        (Err(error @ DatabaseError::NoConnection(..)), _) => Err(error),
         // The blanks or quotes in the password file may belong to the password. Another address may have failed
-        // for another reason, so the kind of the error is no guide.
+        // for another reason, so the kind of any other error is no guide.
         (Err(error), Some(verbatim)) => with(verbatim).await.map_err(|other| combine_errors(error, &other)),
         (raw_connection, _) => raw_connection,
     }
@@ -74,11 +86,12 @@ async fn connect_host(
     context: &PostgresContext,
     config: &Config,
     endpoint: &PostgresEndpoint,
+    queued: &QueuedLogins,
 ) -> Result<RawConnection, DatabaseError> {
     let named = match &endpoint.host {
         Host::Unix(path) => {
             let mut config = config.clone();
-            return open(context, config.host_path(path).port(endpoint.port), None).await;
+            return open(context, config.host_path(path).port(endpoint.port), endpoint, None, queued).await;
         }
         Host::Tcp(name) => name,
     };
@@ -94,7 +107,8 @@ async fn connect_host(
     };
     first(addresses.into_iter().map(async |address| {
         let mut config = config.clone();
-        open(context, config.host(named).hostaddr(address.ip()).port(address.port()), Some(address)).await
+        config.host(named).hostaddr(address.ip()).port(address.port());
+        open(context, &config, endpoint, Some(address), queued).await
     }))
     .await
 }
@@ -102,10 +116,45 @@ async fn connect_host(
 async fn open(
     context: &PostgresContext,
     config: &Config,
+    endpoint: &PostgresEndpoint,
+    address: Option<SocketAddr>,
+    queued: &QueuedLogins,
+) -> Result<RawConnection, DatabaseError> {
+    let key = address.map_or_else(|| endpoint.to_string(), |address| address.to_string());
+    let earlier = queued.0.lock().remove(&key);
+    let mut raw_connection = match earlier {
+        Some(raw_connection) => raw_connection,
+        None => log_in(context, config, address).await?,
+    };
+    let Ok(is_read_only) =
+        timeout(FIRST_RESPONSE_TIMEOUT, query_read_only(context, &mut raw_connection)).await
+    else {
+        queued.0.lock().insert(key, raw_connection);
+        let reason = "the login was accepted, but no statement is run, so a pooler has no free connection or has \
+                      lost its database";
+        let failure = ConnectFailure::Full(ConnectionLimit::PoolSize);
+        return Err(failure.explain(DatabaseError::Transient(reason.to_owned()), context));
+    };
+    if !is_read_only? {
+        return Ok(raw_connection);
+    }
+    // The driver's own check would drop the connection to a standby without a goodbye, which the standby would log at
+    // each survey of the hosts.
+    let (client, connection) = raw_connection;
+    drop(client);
+    // The result only says how the connection has ended.
+    let _ = connection.await;
+    let error = DatabaseError::Unknown("the database does not allow writes".to_owned());
+    Err(ConnectFailure::Standby.explain(error, context))
+}
+
+async fn log_in(
+    context: &PostgresContext,
+    config: &Config,
     address: Option<SocketAddr>,
 ) -> Result<RawConnection, DatabaseError> {
     let error = match config.connect(context.tls.clone()).await {
-        Ok(raw_connection) => return require_writes(context, raw_connection).await,
+        Ok(raw_connection) => return Ok(raw_connection),
         Err(error) => error,
     };
     let Some(failure) = ConnectFailure::of(&error) else { return Err(DatabaseError::from(&error)) };
@@ -115,45 +164,30 @@ async fn open(
         && !has_no_tls(address).await
     {
         let error = DatabaseError::Transient("the database has reached its connection limit".to_owned());
-        return Err(ConnectFailure::DatabaseFull.explain(error, context));
+        return Err(ConnectFailure::Full(ConnectionLimit::Database).explain(error, context));
     }
     Err(failure.explain(DatabaseError::from(&error), context))
 }
 
-/// Closes the connection to a standby. The driver's own check would drop it without a goodbye, which the standby would
-/// log at each survey of the hosts.
-async fn require_writes(
+/// Runs the first statement of a connection.
+async fn query_read_only(
     context: &PostgresContext,
-    (client, mut connection): RawConnection,
-) -> Result<RawConnection, DatabaseError> {
+    (client, connection): &mut RawConnection,
+) -> Result<bool, DatabaseError> {
     let query = client.simple_query("SHOW transaction_read_only");
-    let response = match timeout(FIRST_RESPONSE_TIMEOUT, select(pin!(query), &mut connection)).await {
-        Ok(Either::Left((Ok(response), _))) => response,
-        Ok(Either::Left((Err(error), _)) | Either::Right((Err(error), _))) => {
+    let response = match select(pin!(query), connection).await {
+        Either::Left((Ok(response), _)) => response,
+        Either::Left((Err(error), _)) | Either::Right((Err(error), _)) => {
             let failed = DatabaseError::from(&error);
             return Err(match ConnectFailure::of(&error) {
                 Some(failure) => failure.explain(failed, context),
                 None => failed,
             });
         }
-        Ok(Either::Right(_)) => return Err(DatabaseError::Unknown("connection closed".to_owned())),
-        Err(_) => {
-            let reason = "the login was accepted, but no statement is run, so a pooler has no free connection or has \
-                          lost its database";
-            return Err(
-                ConnectFailure::PoolerFull.explain(DatabaseError::Transient(reason.to_owned()), context)
-            );
-        }
+        Either::Right(_) => return Err(DatabaseError::Unknown("connection closed".to_owned())),
     };
     let is_on = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if matches!(row.try_get(0), Ok(Some("on"))));
-    if !response.iter().any(is_on) {
-        return Ok((client, connection));
-    }
-    drop(client);
-    // The result only says how the connection has ended.
-    let _ = connection.await;
-    let error = DatabaseError::Unknown("the database does not allow writes".to_owned());
-    Err(ConnectFailure::Standby.explain(error, context))
+    Ok(response.iter().any(is_on))
 }
 
 /// Checks again whether a server supports TLS. A server that cannot start a process responds to the first request with
@@ -203,8 +237,8 @@ async fn first<T>(
 pub(super) fn combine_errors(one: DatabaseError, other: &DatabaseError) -> DatabaseError {
     let reason = if one == *other { one.to_string() } else { format!("{one}; {other}") };
     match (&one, other) {
-        (DatabaseError::NoConnection(_), _) => one,
-        (_, DatabaseError::NoConnection(_)) => other.clone(),
+        (DatabaseError::NoConnection(..), _) => one,
+        (_, DatabaseError::NoConnection(..)) => other.clone(),
         (DatabaseError::Permanent(_), DatabaseError::Permanent(_)) => DatabaseError::Permanent(reason),
         _ => DatabaseError::Transient(reason),
     }

@@ -13,13 +13,35 @@ pub(super) enum DatabaseError {
     Transient(String),
     /// Like [`Self::Transient`]: the database or its pooler responds, but has no free connection.
     #[error("{0}")]
-    NoConnection(String),
+    NoConnection(String, ConnectionLimit),
     /// The connection was lost, or no response was received. It is unknown whether the call had an effect.
     #[error("{0}")]
     Unknown(String),
     /// The call had no effect, and another attempt would fail as well.
     #[error("{0}")]
     Permanent(String),
+}
+
+/// A limit on the number of connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionLimit {
+    /// That of the database itself.
+    Database,
+    /// That of a pooler on its own connections to the database.
+    PoolSize,
+    /// That of a pooler on its clients, also those that wait.
+    PoolerClients,
+}
+
+impl ConnectionLimit {
+    /// The setting, for an operator.
+    pub fn setting(self) -> &'static str {
+        match self {
+            Self::Database => "the database's max_connections",
+            Self::PoolSize => "the pooler's pool_size",
+            Self::PoolerClients => "the pooler's max_client_conn",
+        }
+    }
 }
 
 impl DatabaseError {
@@ -30,7 +52,7 @@ impl DatabaseError {
     /// Adds what the operator can do about it.
     pub(super) fn with_advice(mut self, advice: &str) -> Self {
         let (Self::Transient(reason)
-        | Self::NoConnection(reason)
+        | Self::NoConnection(reason, _)
         | Self::Unknown(reason)
         | Self::Permanent(reason)) = &mut self;
         *reason = format!("{reason}; {advice}");
@@ -104,7 +126,7 @@ mod tests {
             ("26000", "refused"),
         ] {
             let found = match from_sql_state(&SqlState::from_code(code), String::new()) {
-                DatabaseError::Transient(_) | DatabaseError::NoConnection(_) => "not done",
+                DatabaseError::Transient(_) | DatabaseError::NoConnection(..) => "not done",
                 DatabaseError::Unknown(_) => "unknown",
                 DatabaseError::Permanent(_) => "refused",
             };

@@ -49,6 +49,7 @@ mod sweeper;
 pub use config::{PostgresConfig, PostgresOpenError};
 pub use connections::ConnectionBudget;
 pub use durability::DurabilitySettings;
+pub use error::ConnectionLimit;
 pub use external::{ExternalDatabase, TextRows};
 pub use old_primaries::old_primaries;
 pub use pooler::{PoolCapacity, pooler_problem};
@@ -56,7 +57,7 @@ pub use pooler::{PoolCapacity, pooler_problem};
 use crate::backend::{StoreBackend, StoreError};
 use crate::export_format::StoreSecret;
 use crate::limits::LANES_MAX;
-use crate::register::{ClusterRegister, LaneId, SharedStore};
+use crate::register::{ClusterRegister, LaneId, LeaseRenewer, SharedStore};
 use config::PostgresContext;
 use lane::PostgresLane;
 use parking_lot::Mutex;
@@ -307,6 +308,12 @@ impl ClusterRegister for PostgresStore {
 
     fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         Some(Box::new(self.clone()))
+    }
+
+    fn lease_renewer(&self) -> Option<Box<dyn LeaseRenewer>> {
+        let mut clone = self.clone();
+        clone.register_session().ok()?;
+        Some(Box::new(clone.register.take()?))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds hosts that still accept writes, although another host has replaced them as the primary.
 
 use super::config::{PostgresConfig, PostgresContext, PostgresOpenError};
+use super::dial::QueuedLogins;
 use super::session::{ConnectionPurpose, connect_host, run_blocking};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
@@ -56,7 +57,8 @@ async fn survey(context: &PostgresContext) -> BTreeSet<String> {
     let in_use = context.primary.host();
     let others = context.endpoints.iter().enumerate().filter(|(host, _)| Some(*host) != in_use);
     let timelines = join_all(others.map(async |(host, endpoint)| {
-        let connection = connect_host(context, endpoint, ConnectionPurpose::Register).await.ok()?;
+        let queued = QueuedLogins::default();
+        let connection = connect_host(context, endpoint, ConnectionPurpose::Register, &queued).await.ok()?;
         let timeline = connection.timeline?;
         connection.close().await;
         Some((host, endpoint, timeline))

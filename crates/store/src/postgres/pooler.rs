@@ -1,7 +1,8 @@
 //! Examines a connection pooler: whether it gives each connection a session of its own, and how many it grants.
 
 use super::config::{PostgresConfig, PostgresContext, PostgresOpenError};
-use super::error::{DatabaseError, SESSION_POOLING_ADVICE};
+use super::dial::QueuedLogins;
+use super::error::{ConnectionLimit, DatabaseError, SESSION_POOLING_ADVICE};
 use super::session::{ConnectionPurpose, PostgresConnection, PostgresSession, connect, run_blocking};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub enum PoolCapacity {
         granted: u64,
         /// True if other servers reach the database by another way, and so may have a pool of their own.
         has_other_routes: bool,
+        /// The limit that the next one has reached.
+        limit: ConnectionLimit,
     },
     /// The measurement has failed for this reason.
     Unknown(String),
@@ -71,10 +74,12 @@ async fn fill_pool(
     connections: &mut Vec<PostgresConnection>,
 ) -> Result<PoolCapacity, DatabaseError> {
     let failed = |error| DatabaseError::from(&error);
-    let mut capacity = PoolCapacity::Insufficient { granted: 0, has_other_routes: false };
+    let (mut granted, mut has_other_routes) = (0, false);
     for opened in 1..=needed {
-        let connection = match connect(context, ConnectionPurpose::Register).await {
-            Err(DatabaseError::NoConnection(_)) if opened > 1 => return Ok(capacity),
+        let connection = match connect(context, ConnectionPurpose::Register, &QueuedLogins::default()).await {
+            Err(DatabaseError::NoConnection(_, limit)) if opened > 1 => {
+                return Ok(PoolCapacity::Insufficient { granted, has_other_routes, limit });
+            }
             connection => connection?,
         };
         let address = connection.client.query_one(SERVER_ADDRESS, &[]).await;
@@ -86,11 +91,11 @@ async fn fill_pool(
             return Ok(PoolCapacity::NoPooler);
         }
         let count = |column: usize| sessions.try_get(column).map(i64::unsigned_abs).map_err(failed);
-        let granted = count(0)?;
+        granted = count(0)?;
         if granted >= needed {
             break;
         }
-        capacity = PoolCapacity::Insufficient { granted, has_other_routes: count(1)? > 0 };
+        has_other_routes = count(1)? > 0;
     }
     Ok(PoolCapacity::Sufficient)
 }
@@ -129,7 +134,7 @@ pub fn pooler_problem(config: &PostgresConfig) -> Result<Option<String>, Postgre
         let has_changed = backend_process(&mut first, timeout)? != process;
         match backend_process(&mut second, timeout) {
             // It waits because the first connection keeps its session.
-            Err(DatabaseError::NoConnection(_)) => Ok(has_changed),
+            Err(DatabaseError::NoConnection(..)) => Ok(has_changed),
             other => Ok(has_changed || other? == process),
         }
     });

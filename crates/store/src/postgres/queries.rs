@@ -41,7 +41,7 @@ pub(super) fn query_all(
                 groups.extend([(first, head), (first + head.len(), rest)]);
             }
             DatabaseError::Permanent(_) => fail(first, group, &error, on_result),
-            DatabaseError::Unknown(_) | DatabaseError::Transient(_) | DatabaseError::NoConnection(_) => {
+            DatabaseError::Unknown(_) | DatabaseError::Transient(_) | DatabaseError::NoConnection(..) => {
                 groups.push_back((first, group));
             }
         }

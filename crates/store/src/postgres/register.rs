@@ -5,12 +5,15 @@
 
 use super::rows::number;
 use super::session::{DatabaseError, PostgresConnection, PostgresRetry, PostgresSession};
+use crate::register::LeaseRenewer;
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::time::Duration;
 use stentor_engine::{
     ClusterMember, ClusterMemberId, ClusterMemberInfo, Epoch, RegistryRequest, RegistryResponse,
     RoutingTable, RoutingTableChange, RoutingTableDiff, Slot, SlotOwner,
 };
+use tokio::time::sleep;
 use tokio_postgres::{Client, Error, Row, Transaction};
 
 /// The timeout of a request. The requesting member has a lease of a few seconds.
@@ -69,6 +72,31 @@ pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRe
             Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
             Err(error) => return RegistryResponse::Failed(error.to_string()),
         }
+    }
+}
+
+impl LeaseRenewer for PostgresSession {
+    fn block_on(&self, work: Pin<Box<dyn Future<Output = ()> + '_>>) {
+        if let Some(runtime) = self.runtime() {
+            runtime.block_on(work);
+        }
+    }
+
+    fn renew(&self, member: ClusterMemberId) -> Pin<Box<dyn Future<Output = RegistryResponse> + '_>> {
+        Box::pin(async move {
+            let mut postgres_retry = PostgresRetry::until(REQUEST_TIMEOUT);
+            loop {
+                let error =
+                    match self.run_async(REQUEST_TIMEOUT, async |live| renew(live, member).await).await {
+                        Ok(reply) => return reply,
+                        Err(error) => error,
+                    };
+                match postgres_retry.next_pause() {
+                    Some(pause) if !error.is_permanent() => sleep(pause).await,
+                    _ => return RegistryResponse::Failed(error.to_string()),
+                }
+            }
+        })
     }
 }
 

@@ -1,10 +1,11 @@
 //! A connection to the database that is opened again after a loss. Its callers block.
 //!
-//! It has its own runtime, which runs only during a call. There is nothing to do between calls.
+//! It has its own runtime, which runs only during a call. There is nothing to do between calls. Only the cluster's thread
+//! stays within the runtime of its session, and renews the lease without blocking.
 
 use super::config::PostgresContext;
 use super::connect_failure::ConnectFailure;
-use super::dial::{self, PostgresEndpoint, RawConnection};
+use super::dial::{self, PostgresEndpoint, QueuedLogins, RawConnection};
 pub(super) use super::error::DatabaseError;
 use super::migrate;
 use super::primary::WalTimeline;
@@ -17,6 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use stentor_engine::Backoff;
 use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{timeout, timeout_at};
 use tokio_postgres::error::Severity;
@@ -48,13 +50,20 @@ pub(super) enum ConnectionPurpose {
 }
 
 pub(super) struct PostgresSession {
+    /// The lock lets a call run while the runtime is borrowed. Blocking calls do not take it.
+    state: Mutex<SessionState>,
+    /// `None` once this is dropped.
+    runtime: Option<Runtime>,
+}
+
+/// The part of a session that its calls change.
+struct SessionState {
     target: Arc<PostgresContext>,
     purpose: ConnectionPurpose,
     live: Option<PostgresConnection>,
+    queued: QueuedLogins,
     /// The number of calls that have failed since the last success, and the start of the first one.
     failures: Option<(u32, Instant)>,
-    /// `None` once this is dropped.
-    runtime: Option<Runtime>,
 }
 
 /// An open connection.
@@ -133,23 +142,18 @@ impl PostgresConnection {
     }
 }
 
-impl PostgresSession {
-    /// Creates the session without connecting.
-    pub(super) fn new(context: Arc<PostgresContext>, purpose: ConnectionPurpose) -> std::io::Result<Self> {
-        let runtime = Some(Builder::new_current_thread().enable_all().build()?);
-        Ok(Self { target: context, purpose, live: None, failures: None, runtime })
-    }
-
+impl SessionState {
     /// Runs `call` on a connection, for `time` at most.
-    pub(super) fn run<R>(
+    async fn run<R>(
         &mut self,
         time: Duration,
         call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
     ) -> Result<R, DatabaseError> {
         let began = Instant::now();
-        let result = self.attempt(time, call);
+        let result = self.attempt(time, call).await;
         match &result {
             Ok(_) => {
+                self.target.outage.record_response();
                 if self.failures.take().is_some_and(|(count, _)| count >= OUTAGE_FAILURES) {
                     self.target.outage.record_success();
                 }
@@ -161,7 +165,7 @@ impl PostgresSession {
                 *count = count.saturating_add(1);
                 match error {
                     _ if *count < OUTAGE_FAILURES => {}
-                    DatabaseError::NoConnection(_) => self.target.outage.record_shortage(error, *since),
+                    DatabaseError::NoConnection(..) => self.target.outage.record_shortage(error, *since),
                     _ => self.target.outage.record_failure(error, *since),
                 }
             }
@@ -169,63 +173,106 @@ impl PostgresSession {
         result
     }
 
-    fn attempt<R>(
+    async fn attempt<R>(
+        &mut self,
+        time: Duration,
+        call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
+        let target = &self.target;
+        let purpose = self.purpose;
+        let connection = &mut self.live;
+        if connection.as_ref().is_some_and(|connection| connection.client.is_closed()) {
+            *connection = None;
+            target.primary.forget_host();
+        }
+        if let Some(old) = connection.take_if(|connection| target.primary.has_replaced(connection.timeline)) {
+            old.close().await;
+        }
+        let open = match connection {
+            Some(open) => open,
+            None => {
+                let opened = connect(target, purpose, &self.queued).await?;
+                self.queued = QueuedLogins::default();
+                connection.insert(opened)
+            }
+        };
+        let result = match timeout(time, call(open)).await {
+            Ok(Ok(result)) => return Ok(result),
+            Ok(Err(error)) => Err(DatabaseError::from(&error)),
+            Err(_) => Err(DatabaseError::Unknown(format!("no response within {} s", time.as_secs()))),
+        };
+        // Unfinished work on the connection ends with it.
+        if let Some(connection) = connection.take() {
+            connection.close().await;
+        }
+        result
+    }
+}
+
+impl PostgresSession {
+    /// Creates the session without connecting.
+    pub(super) fn new(context: Arc<PostgresContext>, purpose: ConnectionPurpose) -> std::io::Result<Self> {
+        let runtime = Some(Builder::new_current_thread().enable_all().build()?);
+        let state = Mutex::new(SessionState {
+            target: context,
+            purpose,
+            live: None,
+            queued: QueuedLogins::default(),
+            failures: None,
+        });
+        Ok(Self { state, runtime })
+    }
+
+    /// Runs `call` on a connection, for `time` at most.
+    pub(super) fn run<R>(
         &mut self,
         time: Duration,
         call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
     ) -> Result<R, DatabaseError> {
         let gone = || DatabaseError::Permanent("the store was closed".to_owned());
         let runtime = self.runtime.as_ref().ok_or_else(gone)?;
-        let target = &self.target;
-        let purpose = self.purpose;
-        let connection = &mut self.live;
+        let state = self.state.get_mut();
         runtime.block_on(async {
             // The server may have closed the connection since the last call.
             for _ in 0..2 {
                 yield_now().await;
             }
-            if connection.as_ref().is_some_and(|connection| connection.client.is_closed()) {
-                *connection = None;
-                target.primary.forget_host();
-            }
-            if let Some(old) =
-                connection.take_if(|connection| target.primary.has_replaced(connection.timeline))
-            {
-                old.close().await;
-            }
-            let open = match connection {
-                Some(open) => open,
-                None => connection.insert(connect(target, purpose).await?),
-            };
-            let result = match timeout(time, call(open)).await {
-                Ok(Ok(result)) => return Ok(result),
-                Ok(Err(error)) => Err(DatabaseError::from(&error)),
-                Err(_) => Err(DatabaseError::Unknown(format!("no response within {} s", time.as_secs()))),
-            };
-            // Unfinished work on the connection ends with it.
-            if let Some(connection) = connection.take() {
-                connection.close().await;
-            }
-            result
+            state.run(time, call).await
         })
+    }
+
+    /// Runs `call` like [`PostgresSession::run`], for a caller within [`PostgresSession::runtime`].
+    pub(super) async fn run_async<R>(
+        &self,
+        time: Duration,
+        call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
+        self.state.lock().await.run(time, call).await
+    }
+
+    /// The runtime to which the connection belongs.
+    pub(super) fn runtime(&self) -> Option<&Runtime> {
+        self.runtime.as_ref()
     }
 
     /// Opens the connection, unless it is open.
     pub(super) fn connect(&mut self) -> Result<(), DatabaseError> {
-        self.run(self.target.statement_timeout, async |_| Ok(()))
+        let time = self.state.get_mut().target.statement_timeout;
+        self.run(time, async |_| Ok(()))
     }
 
     /// Closes the connection. The next call opens another.
     pub(super) fn disconnect(&mut self) {
-        if let Some((live, runtime)) = self.live.take().zip(self.runtime.as_ref()) {
+        self.state.get_mut().queued = QueuedLogins::default();
+        if let Some((live, runtime)) = self.state.get_mut().live.take().zip(self.runtime.as_ref()) {
             run_blocking(|| runtime.block_on(live.close()));
         }
     }
 
     /// True if the database has sent a warning since the last check. It does so if a commit did not wait for all
     /// stand-bys.
-    pub(super) fn was_warned(&self) -> bool {
-        self.live.as_ref().is_some_and(|live| live.is_warned.swap(false, Ordering::Relaxed))
+    pub(super) fn was_warned(&mut self) -> bool {
+        self.state.get_mut().live.as_ref().is_some_and(|live| live.is_warned.swap(false, Ordering::Relaxed))
     }
 
     /// Runs `call` until it succeeds or fails permanently, or for about `time`. `call` must be idempotent.
@@ -234,7 +281,8 @@ impl PostgresSession {
         time: Duration,
         call: impl AsyncFnMut(&mut PostgresConnection) -> Result<R, Error>,
     ) -> Result<R, DatabaseError> {
-        self.retry_each(time, self.target.statement_timeout, call)
+        let each = self.state.get_mut().target.statement_timeout;
+        self.retry_each(time, each, call)
     }
 
     /// Retries `call` for about `time`, like [`PostgresSession::retry`]. `each` is the timeout of one attempt.
@@ -271,13 +319,19 @@ impl PostgresRetry {
         reason = "the thread is there to wait for the database; no arbiter's is"
     )]
     pub(super) fn wait(&mut self) -> bool {
+        let Some(pause) = self.next_pause() else { return false };
+        std::thread::sleep(pause);
+        true
+    }
+
+    /// Counts an attempt, and returns the pause before the next one. `None` if the time is over.
+    pub(super) fn next_pause(&mut self) -> Option<Duration> {
         let pause = RETRY_BACKOFF.delay(self.count);
         if Instant::now() + pause > self.end {
-            return false;
+            return None;
         }
-        std::thread::sleep(pause);
         self.count += 1;
-        true
+        Some(pause)
     }
 }
 
@@ -286,10 +340,11 @@ pub(super) async fn connect_host(
     context: &PostgresContext,
     endpoint: &PostgresEndpoint,
     purpose: ConnectionPurpose,
+    queued: &QueuedLogins,
 ) -> Result<PostgresConnection, DatabaseError> {
     let connecting = async {
         let count = (purpose != ConnectionPurpose::Register).then(|| Arc::clone(&context.statements));
-        let mut connection = PostgresConnection::new(dial::connect(context, endpoint).await?, count);
+        let mut connection = PostgresConnection::new(dial::connect(context, endpoint, queued).await?, count);
         configure(&connection.client, context, purpose).await.map_err(|error| DatabaseError::from(&error))?;
         connection.timeline =
             WalTimeline::query(&connection.client).await.map_err(|error| DatabaseError::from(&error))?;
@@ -307,12 +362,13 @@ pub(super) async fn connect_host(
 async fn connect_primary(
     context: &PostgresContext,
     purpose: ConnectionPurpose,
+    queued: &QueuedLogins,
 ) -> Result<PostgresConnection, DatabaseError> {
     let in_use = context.primary.host();
     let hosts = context.endpoints.iter().enumerate();
     let mut attempts: FuturesUnordered<_> = hosts
         .filter(|(host, _)| in_use.is_none_or(|in_use| in_use == *host))
-        .map(async |(host, endpoint)| (host, connect_host(context, endpoint, purpose).await))
+        .map(async |(host, endpoint)| (host, connect_host(context, endpoint, purpose, queued).await))
         .collect();
     let mut primaries = Vec::new();
     let mut errors = Vec::new();
@@ -354,8 +410,9 @@ async fn connect_primary(
 pub(super) async fn connect(
     context: &PostgresContext,
     purpose: ConnectionPurpose,
+    queued: &QueuedLogins,
 ) -> Result<PostgresConnection, DatabaseError> {
-    match connect_primary(context, purpose).await {
+    match connect_primary(context, purpose, queued).await {
         Ok(connection) => {
             context.has_connected.store(true, Ordering::Relaxed);
             Ok(connection)

@@ -42,6 +42,7 @@ impl WriterLane {
         {
             notifier.record_failure(reason);
         }
+        notifier.account_changes.record(&batch.sets);
         notifier.commit_times.observe(began.elapsed());
         notifier.batches.fetch_add(1, Ordering::Relaxed);
         if batch.sets.iter().any(|set| set.writes.contains(&StoreWrite::Erase)) {

@@ -144,6 +144,7 @@ impl InitiatingStream {
                         && matches!(self.stage, InitiatingStage::Enabling(_) | InitiatingStage::Ready)
                     {
                         self.framer.set_limits(self.stanza_limits);
+                        self.framer.share();
                     }
                     if matches!(self.stage, InitiatingStage::Handshake) {
                         // RFC 6120 5.4.3.3: bytes that arrived without TLS are ignored after it.

@@ -37,7 +37,9 @@ pub use xep_0114_components::{
 };
 
 use stentor_xml::RawElement;
-use stentor_xmpp::{InvalidStanzaError, Jid, Stanza, StreamCondition, prepare_domainpart};
+use stentor_xmpp::{
+    InvalidStanzaError, Jid, Stanza, StanzaCondition, StanzaError, StreamCondition, prepare_domainpart,
+};
 
 /// The result of `receive`.
 #[derive(Debug)]
@@ -59,22 +61,33 @@ enum PeerOutputState {
     Close,
 }
 
-/// Reads a stanza of a peer. `is_proved` returns whether a domain is the peer's. If only one user of the peer has an
-/// invalid address, the error goes to its domain. The stream stays open, so that the other users can still send.
+/// Reads a stanza of a peer. `is_proved` returns whether a domain is the peer's. A mistake that only one user of the
+/// peer has made leaves the stream open, so that the other users can still send.
 fn read_stanza(
     element: &RawElement<'_>,
     content_ns: &str,
     is_proved: impl Fn(&str) -> bool,
 ) -> Result<Stanza, InvalidStanzaError> {
+    let refuse = |sender: Option<Jid>, condition: StanzaCondition, text: &'static str| {
+        let error = StanzaError::from(condition).with_text(text);
+        match sender.and_then(|sender| Stanza::reply_to_unreadable(element, sender, error)) {
+            Some(reply) => InvalidStanzaError::Stanza(Box::new(reply)),
+            None => InvalidStanzaError::Drop,
+        }
+    };
+    if element.is_emptied() {
+        let sender = element.attribute("from").and_then(|from| Jid::parse(&from).ok());
+        let text = "The stanza has too many elements, attributes or namespaces, or is nested too deeply.";
+        return Err(refuse(sender, StanzaCondition::PolicyViolation, text));
+    }
     Stanza::from_raw(element, content_ns).map_err(|invalid| match invalid {
         InvalidStanzaError::Stream(error) if error.condition == StreamCondition::InvalidFrom => {
             let Some(domain) = domain_of_sender(element).filter(|domain| is_proved(domain.as_str())) else {
                 return InvalidStanzaError::Stream(error);
             };
-            match Stanza::invalid_sender_reply(element, domain) {
-                Some(reply) => InvalidStanzaError::Stanza(Box::new(reply)),
-                None => InvalidStanzaError::Drop,
-            }
+            // The reply goes to the domain, because it must not repeat the invalid address (RFC 6120 8.3.1).
+            let text = "The address in 'from' has a part that is empty, too long, or has a character that is not allowed.";
+            refuse(Some(domain), StanzaCondition::JidMalformed, text)
         }
         invalid => invalid,
     })

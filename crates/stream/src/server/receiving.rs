@@ -247,12 +247,16 @@ impl ReceivingStream {
 
     fn raise_limits(&mut self) {
         let ReceivingStage::Open(open) = &self.stage else { return };
+        if !open.is_proved() {
+            return;
+        }
         let settings = &self.shared.settings;
         if open.proved_domains().iter().any(|domain| settings.block_list_sources.contains(domain)) {
             self.framer.set_limits(super::block_lists::SOURCE_LIMITS);
-        } else if open.is_proved() {
+        } else {
             self.framer.set_limits(settings.authenticated_limits);
         }
+        self.framer.share();
     }
 
     /// Responds to [`ReceivingAction::StartTls`] after the TLS handshake has succeeded.

@@ -111,6 +111,7 @@ impl ComponentStream {
                 Ok(Some(stage)) => {
                     if matches!(stage, ComponentStage::Open(_)) {
                         self.framer.set_limits(XmlLimits::SERVER);
+                        self.framer.share();
                     }
                     self.stage = stage;
                 }

@@ -6,6 +6,7 @@ use crate::{XML_NS, XMLNS_NS, char_class, unescape};
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::name::{Prefix, PrefixDeclaration};
+use std::collections::BTreeMap;
 use std::iter;
 
 /// Builds an element:
@@ -98,12 +99,16 @@ pub(super) struct TreeBuilder {
     open: Vec<usize>,
     /// True if the last node is text of the innermost open element.
     is_in_text: bool,
+    /// The namespaces that copied elements had inherited. Siblings that are copied one by one still share them.
+    inherited: BTreeMap<Box<str>, TextRange>,
+    /// The range of [`XMLNS_NS`], once it is stored.
+    xmlns: Option<TextRange>,
 }
 
 impl Default for TreeBuilder {
     fn default() -> Self {
         let element = Element { nodes: Vec::new(), attributes: Vec::new(), text: String::new() };
-        Self { element, open: Vec::new(), is_in_text: false }
+        Self { element, open: Vec::new(), is_in_text: false, inherited: BTreeMap::new(), xmlns: None }
     }
 }
 
@@ -121,11 +126,31 @@ impl TreeBuilder {
 
     /// Stores a namespace. Usually it is that of the parent element, which is already stored.
     fn store_namespace(&mut self, namespace: &str) -> TextRange {
-        let parent_namespace = self.open.last().map(|&parent| self.element.node(parent).namespace);
-        match parent_namespace {
-            Some(range) if self.element.str(range) == namespace => range,
-            _ => self.store_text(namespace),
+        self.as_parent_namespace(namespace).unwrap_or_else(|| self.store_text(namespace))
+    }
+
+    /// The range of the open element's namespace, if it is this one.
+    fn as_parent_namespace(&self, namespace: &str) -> Option<TextRange> {
+        let range = self.element.node(*self.open.last()?).namespace;
+        (self.element.str(range) == namespace).then_some(range)
+    }
+
+    /// Stores the namespace in `range` of a source that is being copied.
+    fn copy_namespace(&mut self, source: ElementRef<'_>, range: TextRange) -> TextRange {
+        let namespace = source.element.str(range);
+        // A declaration is stored right before the name of its element.
+        let previous = source.index.checked_sub(1).map(|previous| source.element.node(previous));
+        if previous.is_none_or(|previous| range.start > previous.name.start) {
+            return self.store_namespace(namespace);
         }
+        if let Some(known) =
+            self.as_parent_namespace(namespace).or_else(|| self.inherited.get(namespace).copied())
+        {
+            return known;
+        }
+        let stored = self.store_text(namespace);
+        self.inherited.insert(namespace.into(), stored);
+        stored
     }
 
     pub(super) fn open(&mut self, name: &str, namespace: &str) {
@@ -179,7 +204,22 @@ impl TreeBuilder {
     fn add_attribute_in(&mut self, namespace: TextRange, name: &str, value: &str) {
         let name = self.store_text(name);
         let value = self.store_text(value);
-        self.element.attributes.push(AttributeData { namespace, name, value });
+        self.push_attribute(AttributeData { namespace, name, value });
+    }
+
+    /// Adds the declaration of a prefix for values to the element that was opened last.
+    fn add_declaration(&mut self, prefix: &str, namespace: TextRange) {
+        let xmlns = *self.xmlns.get_or_insert_with(|| {
+            let start = index(self.element.text.len());
+            self.element.text.push_str(XMLNS_NS);
+            TextRange { start, end: index(self.element.text.len()) }
+        });
+        let name = self.store_text(prefix);
+        self.push_attribute(AttributeData { namespace: xmlns, name, value: namespace });
+    }
+
+    fn push_attribute(&mut self, attribute: AttributeData) {
+        self.element.attributes.push(attribute);
         if let Some(node) = self.open.last().and_then(|&opened| self.element.nodes.get_mut(opened)) {
             node.attributes.end = index(self.element.attributes.len());
         }
@@ -216,11 +256,18 @@ impl TreeBuilder {
         }
     }
 
-    /// Appends a copy of an element with its content.
+    /// Appends a copy of an element with its content. A namespace that the source stores once is stored once here.
     pub(super) fn copy(&mut self, source: ElementRef<'_>) {
         let outer_depth = self.open.len();
         let mut ends = Vec::new();
         let element = source.element;
+        let own = (source.data().namespace, self.copy_namespace(source, source.data().namespace));
+        let mut others = BTreeMap::new();
+        let mut copied = |builder: &mut Self, range: TextRange| match range {
+            _ if range == own.0 => own.1,
+            _ if range.start == range.end => TextRange::default(),
+            _ => *others.entry(range).or_insert_with(|| builder.copy_namespace(source, range)),
+        };
         for position in source.index..source.data().end as usize {
             while ends.last().is_some_and(|&end| end <= position) {
                 ends.pop();
@@ -231,9 +278,17 @@ impl TreeBuilder {
                 self.text(element_ref.name());
                 continue;
             }
-            self.open(element_ref.name(), element_ref.namespace());
-            for attribute in element_ref.attributes_and_declarations() {
-                self.add_attribute(attribute.namespace, attribute.name, attribute.value);
+            let namespace = copied(self, element_ref.data().namespace);
+            self.open_in(element_ref.name(), namespace);
+            for attribute in element_ref.attribute_data() {
+                let name = element.str(attribute.name);
+                if element.str(attribute.namespace) == XMLNS_NS {
+                    let namespace = copied(self, attribute.value);
+                    self.add_declaration(name, namespace);
+                } else {
+                    let namespace = copied(self, attribute.namespace);
+                    self.add_attribute_in(namespace, name, element.str(attribute.value));
+                }
             }
             ends.push(element_ref.data().end as usize);
         }
@@ -344,22 +399,23 @@ impl NamespaceScope {
     /// element, which may be copied without its ancestors.
     fn keep_declarations_for_values(&mut self, builder: &mut TreeBuilder) {
         let Some(&opened) = builder.open.last() else { return };
-        let mut kept: Vec<(String, String)> = Vec::new();
+        let mut kept: Vec<(String, TextRange)> = Vec::new();
         let attributes = ElementRef { element: &builder.element, index: opened }.attributes();
         for word in attributes.flat_map(|attribute| attribute.value.split_ascii_whitespace()) {
             let Some((prefix, _)) = word.split_once(':') else { continue };
             if !needs_declaration(prefix) || kept.iter().any(|(other, _)| other == prefix) {
                 continue;
             }
-            let namespace = builder.element.str(self.resolve(prefix, builder));
+            let range = self.resolve(prefix, builder);
+            let namespace = builder.element.str(range);
             let kept_bytes = self.kept_bytes + " xmlns:=''".len() + prefix.len() + namespace.len();
             if !namespace.is_empty() && kept_bytes <= VALUE_DECLARATIONS_BYTES_MAX {
                 self.kept_bytes = kept_bytes;
-                kept.push((prefix.to_owned(), namespace.to_owned()));
+                kept.push((prefix.to_owned(), range));
             }
         }
         for (prefix, namespace) in kept {
-            builder.add_attribute(XMLNS_NS, &prefix, &namespace);
+            builder.add_declaration(&prefix, namespace);
         }
     }
 

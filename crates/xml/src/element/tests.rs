@@ -113,3 +113,76 @@ fn anything_but_one_element_is_refused() {
     }
     assert!(Element::parse(" <a/>\n", "").is_ok());
 }
+
+/// Content that grows many times if each use declares its namespace, or if each character gets its usual escape.
+fn inflating_contents() -> Vec<String> {
+    let long = "n".repeat(1_000);
+    let quotes = "'".repeat(1_000);
+    let many = |text: &str| text.repeat(1_500);
+    let own_namespaces: String =
+        (0..400).map(|n| format!("<g xmlns:p='{n}{long}'>{}</g>", "<p:b/>".repeat(5))).collect();
+    vec![
+        format!("<a xmlns:p='{long}'>{}</a>", many("<p:b/>")),
+        format!("<a xmlns:p=\"{quotes}\">{}</a>", many("<p:b/>")),
+        format!("<a xmlns:p='{long}'>{}</a>", many("<b p:c=''/>")),
+        format!("<a xmlns:p='{long}' xmlns:q='q{long}'>{}</a>", many("<p:b><q:c><p:d/></q:c></p:b>")),
+        format!("<p:a xmlns:p='x' xmlns='{long}'>{}</p:a>", many("<b/>")),
+        format!("<p:a xmlns:p='x' xmlns=''><p:b>{}</p:b></p:a>", many("<c/>")),
+        format!("<a xmlns='x' xmlns:c='jabber:client'>{}</a>", many("<c:b/>")),
+        format!("<a xmlns:n0='{long}' xmlns:p='p{long}'>{}</a>", "<p:b c='n0:T'/>".repeat(200)),
+        format!("<a>{own_namespaces}</a>"),
+        format!("<a>{}</a>", many("<b c=\"''>>>>\"/>")),
+        format!("<a>{}</a>", many("<b c='\"\"\"\"\"\"\"\"&apos;'/>")),
+        format!("<a>{}</a>", many("<b>>>>>>>>>></b>")),
+        format!("<a><b><![CDATA[{}]]></b></a>", many("<&")),
+        format!("<a><b>{}</b></a>", many("<![CDATA[<<<<<<<<&&&&&&&&]]]]><![CDATA[>]]]>&#13;")),
+    ]
+}
+
+#[test]
+fn element_is_never_written_much_larger_than_it_came() {
+    for (row, xml) in inflating_contents().iter().enumerate() {
+        let element = Element::parse(xml, "jabber:client").expect("an element");
+        let list = ElementBuilder::new("list", "urn:list");
+        let whole = ElementBuilder::new("list", "urn:list").child(element.root()).build();
+        let one_by_one = element.children().fold(list, ElementBuilder::child).build();
+        for (form, copy) in [("parsed", element), ("copied", whole), ("copied one by one", one_by_one)] {
+            let text = written(&copy);
+            assert!(text.len() <= 5 * xml.len() / 2, "row {row}, {form}: {} from {}", text.len(), xml.len());
+            assert!(copy.text.len() <= 2 * xml.len(), "row {row}, {form}: the tree is too large");
+            let limits = XmlLimits { namespaces_max: 8, ..XmlLimits::STORED };
+            let again = Element::parse_within(limits, &text, "jabber:client");
+            assert!(again.as_ref() == Ok(&copy), "row {row}, {form}: {:?}", again.err());
+        }
+    }
+}
+
+#[test]
+fn compact_form_keeps_the_meaning() {
+    let check = |xml: &str, expected: &str| {
+        let element = Element::parse(xml, "jabber:client").expect(xml);
+        let mut out = String::new();
+        compact::write(element.root(), "jabber:client", &mut out);
+        assert_eq!(out, expected, "{xml}");
+        assert_eq!(Element::parse(&out, "jabber:client"), Ok(element), "{xml}");
+    };
+    check("<a><b xmlns='x'><c/></b><b xmlns='x'/></a>", "<a><b xmlns='x'><c/></b><b xmlns='x'/></a>");
+    check("<a xmlns:p='x'><b><p:c/><p:c>t</p:c></b></a>", "<a><b xmlns:n0='x'><n0:c/><n0:c>t</n0:c></b></a>");
+    check("<a xmlns:p='x' p:b='1' xml:lang='de'/>", "<a xmlns:n0='x' n0:b='1' xml:lang='de'/>");
+    check("<p:a xmlns:p='x' xmlns=''><b/><b/></p:a>", "<n0:a xmlns='' xmlns:n0='x'><b/><b/></n0:a>");
+    check(
+        "<a xmlns:p='x'><b c='p:T'/><b xmlns:p='y' c='p:T'/><b c='p:T'/></a>",
+        "<a xmlns:p='x'><b c='p:T'/><b xmlns:p='y' c='p:T'/><b c='p:T'/></a>",
+    );
+    check("<a b='&apos;&lt;&#10;'>&gt;x&gt;]]&gt;</a>", "<a b=\"'&lt;&#xA;\">&gt;x>]]&gt;</a>");
+    check("<a>&lt;&lt;&lt;&amp;]]&gt;&#13;</a>", "<a><![CDATA[<<<&]]]]>&gt;&#xD;</a>");
+}
+
+/// Many clients read no prefixes, so a list must get none because its entries have the same namespace.
+#[test]
+fn list_of_ordinary_elements_gets_no_prefixes() {
+    let entry = "<b xmlns='http://jabber.org/protocol/a-rather-long-namespace'/>";
+    let source = Element::parse(&format!("<a>{}</a>", entry.repeat(100)), "").expect("an element");
+    let list = source.children().fold(ElementBuilder::new("list", "x"), ElementBuilder::child).build();
+    assert_eq!(written(&list), format!("<list xmlns='x'>{}</list>", entry.repeat(100)));
+}

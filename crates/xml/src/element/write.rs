@@ -1,16 +1,19 @@
-//! Writes elements. Every namespace is declared where it begins.
+//! Writes elements. Every namespace is declared where it begins. An element that would grow too much in this form is
+//! written in the [compact](super::compact) one.
 
-use super::{Element, ElementRef};
+use super::{Element, ElementRef, compact, is_same_text};
+use crate::limits::{GROWTH_FACTOR_MAX, GROWTH_SLACK_BYTES};
 use crate::{XML_NS, XMLNS_NS, escape_attribute, escape_text};
 
 /// An element whose end tag must still be written.
-struct PendingEndTag<'a> {
-    end: usize,
+pub(super) struct PendingEndTag<'a> {
+    pub(super) end: usize,
     /// Its name.
-    name: &'a str,
-    is_xml: bool,
+    pub(super) name: &'a str,
+    /// The prefix of its name. Empty if it has none.
+    pub(super) prefix: &'a str,
     /// The default namespace inside it.
-    default: &'a str,
+    pub(super) default: &'a str,
 }
 
 impl Element {
@@ -25,9 +28,39 @@ impl ElementRef<'_> {
     /// Appends the element as XML. `default_ns` must be the default namespace at the insertion point. No prefixes need
     /// to be declared.
     pub fn write_to(self, default_ns: &str, out: &mut String) {
+        let start = out.len();
+        let length_max = start + GROWTH_FACTOR_MAX * self.content_bytes() + GROWTH_SLACK_BYTES;
+        self.write_until(length_max, default_ns, out);
+        if out.len() > length_max {
+            out.truncate(start);
+            compact::write(self, default_ns, out);
+        }
+    }
+
+    /// The least size in which the element can have arrived, roughly: its names, values and text, each namespace once
+    /// for each declaration, and three bytes of markup for each node and attribute.
+    fn content_bytes(self) -> usize {
+        let first = self.data();
+        let element = self.element;
+        // Text and attributes are stored in document order.
+        let following = element.nodes.get(first.end as usize..).unwrap_or_default();
+        let text_end = following.first().map_or(element.text.len(), |next| next.name.start as usize);
+        let next_element = following.iter().find(|node| !node.is_text);
+        let attributes_end =
+            next_element.map_or(element.attributes.len(), |next| next.attributes.start as usize);
+        let nodes = (first.end as usize).saturating_sub(self.index);
+        let attributes = attributes_end.saturating_sub(first.attributes.start as usize);
+        self.namespace().len() + text_end.saturating_sub(first.name.start as usize) + 3 * (nodes + attributes)
+    }
+
+    /// Appends the element in the usual form. It stops early once `out` is longer than `length_max`.
+    fn write_until(self, length_max: usize, default_ns: &str, out: &mut String) {
         let element = self.element;
         let mut open_tags: Vec<PendingEndTag<'_>> = Vec::new();
         for index in self.index..self.data().end as usize {
+            if out.len() > length_max {
+                return;
+            }
             while let Some(last) = open_tags.pop_if(|last| last.end <= index) {
                 write_end(&last, out);
             }
@@ -45,8 +78,9 @@ impl ElementRef<'_> {
                 continue;
             }
             out.push('>');
-            let default = if is_xml { outer_namespace } else { element_ref.namespace() };
-            open_tags.push(PendingEndTag { end, name: element_ref.name(), is_xml, default });
+            let (prefix, default) =
+                if is_xml { ("xml", outer_namespace) } else { ("", element_ref.namespace()) };
+            open_tags.push(PendingEndTag { end, name: element_ref.name(), prefix, default });
         }
         while let Some(last) = open_tags.pop() {
             write_end(&last, out);
@@ -58,7 +92,7 @@ impl ElementRef<'_> {
         out.push_str(if is_xml { "<xml:" } else { "<" });
         out.push_str(self.name());
         // Namespaces in XML 1.0, 3: the namespace of `xml` must not be the default.
-        if !is_xml && self.namespace() != default_ns {
+        if !is_xml && !is_same_text(self.namespace(), default_ns) {
             write_attribute("xmlns", self.namespace(), out);
         }
         for (position, attribute) in self.attributes_and_declarations().enumerate() {
@@ -96,8 +130,18 @@ fn write_attribute(name: &str, value: &str, out: &mut String) {
     out.push('\'');
 }
 
-fn write_end(tag: &PendingEndTag<'_>, out: &mut String) {
-    out.push_str(if tag.is_xml { "</xml:" } else { "</" });
-    out.push_str(tag.name);
+/// Appends a name, with its prefix unless that is empty.
+#[inline]
+pub(super) fn write_name(prefix: &str, name: &str, out: &mut String) {
+    if !prefix.is_empty() {
+        out.push_str(prefix);
+        out.push(':');
+    }
+    out.push_str(name);
+}
+
+pub(super) fn write_end(tag: &PendingEndTag<'_>, out: &mut String) {
+    out.push_str("</");
+    write_name(tag.prefix, tag.name, out);
     out.push('>');
 }

@@ -1,7 +1,9 @@
 //! The memory for reading a frame. All streams of a thread share it, so an idle stream has none.
 
+use super::skipper::ElementSkipper;
+use crate::XmlError;
 use crate::limits::{POOL_MAX, POOLED_BYTES_MAX};
-use crate::scanner::XmlScanner;
+use crate::scanner::{ScanProgress, ScanTarget, XmlScanner};
 use std::cell::RefCell;
 
 /// The state of a scan, and the bytes of a frame that arrived in parts.
@@ -11,6 +13,24 @@ pub(super) struct ScratchBuffer {
     pub(super) buffer: Vec<u8>,
     /// True if the scanner has the declarations of the current stream.
     pub(super) has_inherited: bool,
+    /// Takes over from the scanner in an element that exceeds a limit.
+    pub(super) skipper: Option<ElementSkipper>,
+}
+
+impl ScratchBuffer {
+    /// Replaces a skipped element with the first of its empty forms that is within the limits.
+    #[cold]
+    pub(super) fn replace_element(&mut self, forms: [Vec<u8>; 2], origin: u64) -> Result<(), XmlError> {
+        for form in forms {
+            self.scanner.begin(ScanTarget::Element, self.scanner.limits, origin);
+            if self.scanner.scan(&form) == Ok(ScanProgress::Done) {
+                self.scanner.outline.is_emptied = true;
+                self.buffer = form;
+                return Ok(());
+            }
+        }
+        Err(XmlError::NotWellFormed(origin))
+    }
 }
 
 thread_local! {
@@ -28,6 +48,7 @@ pub(super) fn acquire() -> Box<ScratchBuffer> {
 pub(super) fn release(mut scratch: Box<ScratchBuffer>) {
     scratch.buffer.clear();
     scratch.has_inherited = false;
+    scratch.skipper = None;
     if scratch.buffer.capacity() > POOLED_BYTES_MAX || scratch.scanner.held_bytes() > POOLED_BYTES_MAX {
         return;
     }

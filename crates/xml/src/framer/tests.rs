@@ -149,6 +149,32 @@ fn limits_change_with_the_next_frame() {
 }
 
 #[test]
+fn shared_stream_empties_an_element_beyond_a_limit() {
+    let shared = || {
+        let limits = XmlLimits { depth_max: 2, attributes_max: 2, stanza_bytes_max: 99, ..XmlLimits::CLIENT };
+        let mut framer = Framer::fragments(limits, "urn:d");
+        framer.share();
+        framer
+    };
+    for (sent, kept) in [
+        ("<a b='/>'><c><d e=\"'>\"/><![CDATA[</c></a><x/>]]]></c>/></a >", "<a b='/>'/><z/>"),
+        ("<a><c b='' c='' d=''/></a>", "<a/><z/>"),
+        ("<a\nb='' c='' d=''/>", "<a/><z/>"),
+    ] {
+        let sent = format!("{sent}<z/>");
+        for split in 0..sent.len() {
+            let pieces = <[&[u8]; 2]>::from(sent.as_bytes().split_at(split));
+            assert_eq!(frames(shared(), &pieces), frames(shared(), &[kept.as_bytes()]), "{sent} at {split}");
+        }
+        let (mut framer, mut input) = (shared(), sent.as_bytes());
+        assert_matches!(framer.next(&mut input), Ok(Some(XmlFrame::Element(raw))) if raw.is_emptied());
+        assert_matches!(framer.next(&mut input), Ok(Some(XmlFrame::Element(raw))) if !raw.is_emptied());
+    }
+    assert_eq!(frames(shared(), &[b"<a><b><c><!-- -->"]), ["Restricted(9)"]);
+    assert_eq!(frames(shared(), &["<a>".repeat(40).as_bytes()]), ["Limit(StanzaBytes)"]);
+}
+
+#[test]
 fn fragments_need_no_header() {
     let mut framer = Framer::fragments(XmlLimits::CLIENT, "urn:d");
     let mut input: &[u8] = b"<open/> <p:a xmlns:p='x'/>";

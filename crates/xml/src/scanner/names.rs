@@ -1,6 +1,7 @@
 //! Namespaces in XML 1.0: handles declarations, and resolves prefixes.
 
-use super::XmlScanner;
+use super::{ScanTarget, XmlScanner};
+use crate::limits::HEADER_DECLARATIONS_BYTES_MAX;
 use crate::outline::{AttributeSpans, ElementOutline, NamespaceBinding, OutlineSpan, QName};
 use crate::{XML_NS, XMLNS_NS, XmlError, XmlLimitKind, unescape};
 
@@ -98,7 +99,15 @@ impl XmlScanner {
         if self.outline.bindings.len() - self.outline.inherited >= usize::from(self.limits.namespaces_max) {
             return Err(XmlError::Limit(XmlLimitKind::Namespaces));
         }
-        self.has_content_prefix |= self.open.len() == 1 && is_content_prefix(name, uri);
+        if self.open.len() == 1 && is_content_prefix(name, uri) {
+            self.has_content_prefix = true;
+            if self.target == ScanTarget::Header {
+                self.prefixed_bytes += " xmlns:=''".len() + name.len() + value.slice(bytes, text).len();
+                if self.prefixed_bytes > HEADER_DECLARATIONS_BYTES_MAX {
+                    return Err(XmlError::Limit(XmlLimitKind::PrefixedBytes));
+                }
+            }
+        }
         if prefix.is_empty() {
             self.default = index(self.outline.bindings.len());
         }

@@ -352,6 +352,16 @@ fn prefixes_cannot_multiply_a_long_namespace() {
     assert_eq!(outcome(&unprefixed), Accepted);
 }
 
+#[test]
+fn stream_header_cannot_add_a_long_namespace_to_each_stanza() {
+    let outcome = |bytes: usize| {
+        let header = HEADER.replacen(" xmlns", &format!(" xmlns:p='{}' xmlns", "n".repeat(bytes)), 1);
+        read(&mut Framer::new(XmlLimits::CLIENT), format!("{header}<a p:b=''/>").as_bytes())
+    };
+    assert_eq!(outcome(100), Accepted);
+    assert_eq!(outcome(1_000), OverLimit(XmlLimitKind::PrefixedBytes));
+}
+
 const _: () = {
     let before = XmlLimits::BEFORE_AUTHENTICATION;
     let after = XmlLimits::CLIENT;

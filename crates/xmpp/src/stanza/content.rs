@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use stentor_xml::{Element, RawChild, RawElement, escape_attribute, escape_attribute_to};
+use stentor_xml::{Element, RawChild, RawElement, escape_attribute, quote_attribute_to};
 
 /// A range in one of a content's two texts. It takes eight bytes, even in an `Option`.
 #[derive(Clone, Copy, Debug)]
@@ -316,9 +316,8 @@ pub(super) fn write_plain(start: &str, value: &[u8], out: &mut Vec<u8>) {
     out.push(b'\'');
 }
 
-/// Appends an attribute. `start` has its name, the equals sign and the quote.
+/// Appends an attribute. `start` has its name, the equals sign and a single quote. The value may get other quotes.
 pub(super) fn write_attribute(start: &str, value: &str, out: &mut Vec<u8>) {
-    out.extend_from_slice(start.as_bytes());
-    escape_attribute_to(value, out);
-    out.push(b'\'');
+    out.extend_from_slice(start.strip_suffix('\'').unwrap_or(start).as_bytes());
+    quote_attribute_to(value, out);
 }

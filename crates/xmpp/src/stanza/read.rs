@@ -4,9 +4,7 @@ use super::content::{ContentSpan, StanzaContent};
 use super::{IqType, MessageType, PresenceType, Stanza, StanzaKind, StanzaType};
 use crate::{Jid, JidError, StanzaCondition, StanzaError, StreamCondition, StreamError, ns};
 use std::sync::Arc;
-use stentor_xml::{
-    ElementBuilder, Framer, RawAttribute, RawElement, XML_NS, XmlError, XmlFrame, XmlLimits, escape_attribute,
-};
+use stentor_xml::{ElementBuilder, Framer, RawAttribute, RawElement, XML_NS, XmlError, XmlFrame, XmlLimits};
 
 /// Why an element is not a valid stanza.
 #[derive(Clone, Debug)]
@@ -75,20 +73,18 @@ impl Stanza {
         }
     }
 
-    /// The `jid-malformed` reply to a stanza whose `from` is an invalid address in `domain`. It is addressed to the
-    /// domain, because it must not repeat the invalid address (RFC 6120 8.3.1). `None` for an error or a result.
+    /// The error reply to a stanza that cannot be read, addressed to `sender`. `None` for an error or a result.
     #[must_use]
-    pub fn invalid_sender_reply(raw: &RawElement<'_>, domain: Jid) -> Option<Self> {
+    pub fn reply_to_unreadable(raw: &RawElement<'_>, sender: Jid, error: StanzaError) -> Option<Self> {
         let kind = StanzaKind::from_name(raw.name())?;
         let header = StanzaHeader::read(raw, kind);
         let stanza = Self {
             content: header.content,
             to: header.to.and_then(Result::ok),
-            from: Some(domain),
+            from: Some(sender),
             stanza_type: header.stanza_type.unwrap_or(kind.default_type()),
         };
-        let text = "The address in 'from' has a part that is empty, too long, or has a character that is not allowed.";
-        stanza.error_reply(StanzaError::from(StanzaCondition::JidMalformed).with_text(text))
+        stanza.error_reply(error)
     }
 
     /// Parses the output of `to_bytes`. `None` if it is not a stanza.
@@ -250,6 +246,7 @@ impl StanzaContent {
     }
 }
 
+/// Appends an attribute with its original escapes, so it does not grow.
 fn write_other(attribute: RawAttribute<'_>, out: &mut String) {
     out.push(' ');
     if !attribute.prefix().is_empty() {
@@ -257,9 +254,11 @@ fn write_other(attribute: RawAttribute<'_>, out: &mut String) {
         out.push(':');
     }
     out.push_str(attribute.name());
-    out.push_str("='");
-    escape_attribute(&attribute.value(), out);
-    out.push('\'');
+    let quote = if attribute.raw().contains('\'') { '"' } else { '\'' };
+    out.push('=');
+    out.push(quote);
+    out.push_str(attribute.raw());
+    out.push(quote);
 }
 
 impl StanzaKind {

@@ -45,7 +45,7 @@ fn forwarded_stanza_declares_all_its_namespaces() {
     );
     // A prefix that the stream header declares.
     check("<message><q:x q:y='1'/></message>", "<message xmlns:q='urn:q'><q:x q:y='1'/></message>");
-    check("<message q:z=\"it's\"/>", "<message xmlns:q='urn:q' q:z='it&apos;s'/>");
+    check("<message q:z=\"it's\"/>", "<message xmlns:q='urn:q' q:z=\"it's\"/>");
     // A prefix that the start tag declares, and an unused one.
     check(
         "<message xmlns:p='urn:p' xmlns:u='urn:u'><p:x/></message>",
@@ -68,7 +68,7 @@ fn forwarded_stanza_declares_all_its_namespaces() {
         "<c:message xmlns:c='jabber:client' xmlns='urn:d'><c:body>x</c:body><e/></c:message>",
         "<message><body>x</body><e xmlns='urn:d'/></message>",
     );
-    check("<message foo='b&#10;r'>text</message>", "<message foo='b&#xA;r'>text</message>");
+    check("<message foo='b&#10;r'>text</message>", "<message foo='b&#10;r'>text</message>");
     check("<iq id=\"a'b\" type='result'/>", "<iq type='result' id='a&apos;b'/>");
 }
 
@@ -232,4 +232,19 @@ fn replies() {
 fn unknown_root_element_is_a_stream_error() {
     let invalid = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
     assert_matches!(invalid, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType);
+}
+
+#[test]
+fn quotes_in_the_start_tag_do_not_multiply_its_size() {
+    let quotes = "'".repeat(1_000);
+    for attributes in [
+        format!("id=\"{quotes}\""),
+        format!("xml:lang=\"{quotes}\""),
+        format!("other=\"{quotes}\""),
+        format!("to=\"a@b/{quotes}\""),
+        format!("xmlns:p=\"{quotes}\" p:a=''"),
+    ] {
+        let xml = format!("<message {attributes}/>");
+        assert_eq!(written(&Stanza::parse(&xml).expect("a stanza")), xml);
+    }
 }

@@ -27,7 +27,7 @@ impl Driver {
     pub(super) fn arrive(&mut self, xml: &str) {
         let mut stream = self.scenario.stream();
         self.scenario.brings(&mut stream, xml);
-        for dispatch in stream.dispatch(0) {
+        for dispatch in stream.dispatch(0, |_, _| true) {
             match dispatch {
                 InboundDispatch::Deliver(key, delivery) => {
                     self.scenario.command_entity(key, EntityCommand::Deliver(delivery));

@@ -96,13 +96,13 @@ impl AccountListener for ConversationListener {
             | AccountFact::Deleted(..)
             | AccountFact::Pruned
             | AccountFact::ChatDeleted(_)
-            | AccountFact::BlocklistChanged(_)
+            | AccountFact::BlocklistChanged { .. }
             | AccountFact::RestrictionChanged
             | AccountFact::ItemPublished { .. }
             | AccountFact::Subscription(_)
                 if view.summary.is_none() => {}
             AccountFact::Subscription(room) => view.record_change(rooms::room_chat_name(room)),
-            AccountFact::BlocklistChanged(addresses) => view.recount_rooms_at(addresses),
+            AccountFact::BlocklistChanged { addresses, .. } => view.recount_rooms_at(addresses),
             AccountFact::RestrictionChanged => view.recount_all_rooms(),
             // A reply or a marker has to be counted before the entries that prove it are gone.
             AccountFact::Deleting => view.refresh_now(None),

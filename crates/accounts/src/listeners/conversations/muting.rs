@@ -58,7 +58,7 @@ impl ConversationView<'_> {
         if self.muted.has_room_for(chat, self.now.unix) {
             Ok(())
         } else {
-            Err(limit::full("muted chats", MUTED_MAX))
+            Err(limit::quota("muted chats", MUTED_MAX))
         }
     }
 

@@ -24,7 +24,7 @@ use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_entity_core::transfer::{ExportStage, ImportResult};
 use stentor_entity_core::{OPERATION_NODES, STANDARD_NODES};
 use stentor_transfer::TransferRecord;
-use stentor_xmpp::{IqType, PresenceType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 impl AccountListener for PepListener {
     const FEATURES: &[ProtocolFeature] = &[
@@ -68,6 +68,9 @@ impl AccountListener for PepListener {
             AccountFact::ProbingContacts => account.watch_contacts(),
             AccountFact::PresenceReceived(presence) => account.on_contact_presence(presence),
             AccountFact::DomainReachable(domain) => account.mark_contacts_suspect(domain),
+            AccountFact::RemoteClientsRestored(clients) if !clients.is_empty() => {
+                account.restore_contact_clients(clients)
+            }
             AccountFact::RosterChanging(contact) => {
                 account.before_relation_change(contact);
                 account.record_changing_contact(contact);
@@ -88,6 +91,10 @@ impl AccountListener for PepListener {
             }
             _ => {}
         }
+    }
+
+    fn remote_clients(&self) -> Vec<&Jid> {
+        self.known_clients().collect()
     }
 
     #[inline]

@@ -68,7 +68,8 @@ impl PepView<'_> {
         }
         if !self.usage.is_announced {
             let users: BTreeSet<_> = nodes.iter().flat_map(|(_, node)| grant_holders(node)).collect();
-            self.announce_rights(&users);
+            let granted_at = if self.is_imported() { self.created() } else { self.now.unix };
+            self.announce_rights_since(granted_at, &users);
             self.set_usage(PepUsage { is_announced: true, ..self.usage });
         }
     }

@@ -180,7 +180,8 @@ impl PepView<'_> {
         for index in 0..self.clients().len() {
             let is_interested = self.interests(index).is_some_and(|interests| wants(&interests, node));
             let Some(resource) = self.clients().get(index) else { continue };
-            let is_named = || subscribed.iter().any(|jid| jid.as_str() == resource.jid.as_str());
+            let is_named =
+                || subscribed.iter().filter_map(Jid::resource).any(|name| resource.has_device_name(name));
             let to = if is_interested && resource.presence.is_some() {
                 if is_last { None } else { Some(resource.jid.clone().into()) }
             } else if is_named() {

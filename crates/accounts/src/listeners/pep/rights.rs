@@ -118,10 +118,10 @@ impl PepView<'_> {
     }
 
     /// The message that notifies another account of this server that it has a right here. `None` for anybody else.
-    fn grant_message(&self, who: &BareJid) -> Option<(EntityKey, Stanza)> {
+    fn grant_message(&self, who: &BareJid, at: u64) -> Option<(EntityKey, Stanza)> {
         let is_other_account = |key: &EntityKey| matches!(key, EntityKey::User(_)) && key.jid() != self.jid();
         let account = self.hosts().entity_of(&who.to_jid()).filter(is_other_account)?;
-        Some((account, GrantNotice { at: Some(self.now.unix) }.to_message(self.jid(), who)))
+        Some((account, GrantNotice { at: Some(at) }.to_message(self.jid(), who)))
     }
 
     /// Checks that the outbox has room for notifications of new rights.
@@ -137,7 +137,13 @@ impl PepView<'_> {
 
     /// Notifies these users' accounts that they have a right here.
     pub(super) fn announce_rights(&mut self, users: &BTreeSet<BareJid>) {
-        let grants: Vec<_> = users.iter().filter_map(|who| self.grant_message(who)).collect();
+        self.announce_rights_since(self.now.unix, users);
+    }
+
+    /// Notifies these users' accounts of rights that they have had since this time. An account that was removed
+    /// meanwhile responds with its removal.
+    pub(super) fn announce_rights_since(&mut self, at: u64, users: &BTreeSet<BareJid>) {
+        let grants: Vec<_> = users.iter().filter_map(|who| self.grant_message(who, at)).collect();
         self.post(grants);
     }
 
@@ -146,7 +152,7 @@ impl PepView<'_> {
     pub(super) fn resend_grant(&mut self, node: &NodeRecord, who: &BareJid) {
         if node.affiliation(who.as_str()).is_some()
             && self.check_outbox().is_ok()
-            && let Some(notice) = self.grant_message(who)
+            && let Some(notice) = self.grant_message(who, self.now.unix)
             && self.rights.get_or_insert_default().notified.insert(who.clone())
         {
             self.post([notice]);
@@ -157,7 +163,7 @@ impl PepView<'_> {
     fn removal_message(&self, to: &str) -> Option<(EntityKey, Stanza)> {
         let to = BareJid::parse(to).ok()?;
         let target = self.hosts().entity_of(&to.to_jid())?;
-        Some((target, NodeUserRemoval { jid: None }.to_message(self.jid(), &to)))
+        Some((target, NodeUserRemoval { jid: None, keeps_node: false }.to_message(self.jid(), &to)))
     }
 
     /// Returns true if a right that was granted at this time belongs to a removed account. Reports a close decision.

@@ -91,6 +91,30 @@ impl PepListener {
             client.is_suspect = true;
         }
     }
+
+    /// The known clients of all contacts.
+    pub(super) fn known_clients(&self) -> impl Iterator<Item = &Jid> {
+        self.contact_clients.contacts.values().flatten().map(|client| &client.jid)
+    }
+
+    /// Takes the result of [`Self::known_clients`] from before a restart. The contacts are about to be asked again.
+    pub(super) fn restore_contact_clients(&mut self, clients: &[Jid]) {
+        self.watch_contacts();
+        for jid in clients {
+            self.contact_clients.forget(jid);
+            self.contact_clients.contacts.entry(jid.to_bare()).or_default().push(ContactClient {
+                jid: jid.clone(),
+                name: Box::default(),
+                is_verifiable: false,
+                // There is no hash to ask for until its presence arrives.
+                is_requested: true,
+                interests: None,
+                is_new: false,
+                served: NotifyInterests::default(),
+                is_suspect: true,
+            });
+        }
+    }
 }
 
 impl ContactClients {

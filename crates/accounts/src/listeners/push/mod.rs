@@ -113,6 +113,7 @@ impl AccountListener for PushListener {
             | AccountFact::Pruned
             | AccountFact::ItemPublished { node: ns::DISPLAYED, .. }
             | AccountFact::UnreadDecreased => account.schedule_badge_check(),
+            AccountFact::ItemPublished { node: ns::BOOKMARKS, id, .. } => account.on_bookmark_published(id),
             AccountFact::Removing { .. } => {
                 account.clients.clear();
                 account.claim_devices();

@@ -107,6 +107,11 @@ impl Notification {
         self.sender.as_deref().is_some_and(|address| address == sender.bare() || address == sender.as_str())
     }
 
+    /// The bare address of the contact or the room. `None` if the sender is not known.
+    pub(super) fn chat(&self) -> Option<&str> {
+        self.sender.as_deref()?.split('/').next()
+    }
+
     /// An empty message in the same chat, from the same sender. `None` if the sender is not known.
     pub(super) fn empty_message(&self) -> Option<Stanza> {
         let sender = Jid::parse(self.sender.as_deref()?).ok()?;
@@ -156,9 +161,7 @@ impl WakeTrigger {
     pub(super) fn chat(&self) -> &str {
         let chat = match self {
             Self::Received(_, stanza) => stanza.from().map(Jid::bare),
-            Self::Restored(notification) => {
-                notification.sender.as_deref().and_then(|sender| sender.split('/').next())
-            }
+            Self::Restored(notification) => notification.chat(),
         };
         chat.unwrap_or_default()
     }

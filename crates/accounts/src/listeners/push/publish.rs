@@ -52,8 +52,8 @@ impl PendingPush {
 impl PushView<'_> {
     /// Publishes a notification for the client with this registration.
     pub(super) fn publish_push(&mut self, at: u64, number: u8, mut pending: PendingPush) {
-        // The domain may have been closed, or the sender blocked, since the notification was decided.
-        let is_withdrawn = self.drop_blocked(number) && pending.reason.is_some();
+        // The domain may have been closed, the sender blocked or the chat muted, since the notification was decided.
+        let is_withdrawn = self.drop_unwanted(number) && pending.reason.is_some();
         if is_withdrawn || self.status().check_active().is_err() {
             if let Some(client) = self.client(number) {
                 client.pending = None;

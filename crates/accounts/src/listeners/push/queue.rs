@@ -8,9 +8,10 @@ use super::notification::Notification;
 use super::publish::PendingPush;
 use super::xep_0357_push::PushRegistration;
 use siphasher::sip::SipHasher13;
+use stentor_entity_core::node_model::item;
 use stentor_entity_core::protocol::push::PushVerdict;
 use stentor_entity_core::stanza::notification_filter::NotificationKind;
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, ns};
 
 /// Notifications queued for one client. Beyond that, the oldest is dropped: the later ones count its message.
 const QUEUED_MAX: usize = 100;
@@ -73,6 +74,9 @@ impl PushView<'_> {
         if !has_content {
             notification.remove_content();
         }
+        if self.registration(number).is_some_and(|client| client.waiting.len() >= QUEUED_MAX) {
+            self.drop_unwanted(number);
+        }
         let (push, _, out) = self.split();
         let Some(client) = push.client(number) else { return };
         // A subscriber who is in the room receives a message twice.
@@ -134,21 +138,46 @@ impl PushView<'_> {
         }
     }
 
-    /// Drops the queued notifications whose senders were blocked in the meantime. Returns true if that has emptied the
-    /// client's queue.
-    pub(super) fn drop_blocked(&mut self, number: u8) -> bool {
-        let Some(client) = self.registration(number) else { return false };
-        let senders = client.waiting.iter().filter_map(|notification| notification.sender.as_deref());
-        let blocked: Vec<String> = senders
-            .filter(|sender| Jid::parse(sender).is_ok_and(|sender| self.is_blocked(&sender)))
-            .map(str::to_owned)
-            .collect();
-        if blocked.is_empty() {
-            return false;
-        }
+    /// True if the notification's sender was blocked, or its chat muted in the list of chats, since it was decided.
+    pub(super) fn is_unwanted(&self, notification: &Notification) -> bool {
+        notification
+            .empty_message()
+            .is_some_and(|message| self.is_from_blocked(&message) || self.is_chat_muted(&message))
+    }
+
+    /// Drops the client's queued notifications that are unwanted. Returns true if that has emptied its queue.
+    pub(super) fn drop_unwanted(&mut self, number: u8) -> bool {
         let Some(client) = self.client(number) else { return false };
-        client.waiting.retain(|queued| queued.sender.as_ref().is_none_or(|sender| !blocked.contains(sender)));
-        client.waiting.is_empty()
+        let mut waiting = std::mem::take(&mut client.waiting);
+        let had_some = !waiting.is_empty();
+        waiting.retain(|notification| !self.is_unwanted(notification));
+        let Some(client) = self.client(number) else { return false };
+        client.waiting = waiting;
+        had_some && client.waiting.is_empty()
+    }
+
+    /// Drops the queued notifications of a chat whose bookmark has changed, if that mutes it.
+    pub(super) fn on_bookmark_published(&mut self, chat: &str) {
+        let mut queued = self.clients.iter().flat_map(|client| &client.waiting);
+        if !queued.any(|notification| notification.chat() == Some(chat)) {
+            return;
+        }
+        let chat = chat.to_owned();
+        self.query(vec![item::query(ns::BOOKMARKS, &chat)], move |account, bookmarks| {
+            if account.is_muted_by_bookmark(bookmarks.first(), &chat, None) {
+                account.drop_chat(&chat);
+            }
+        });
+    }
+
+    fn drop_chat(&mut self, chat: &str) {
+        for client in self.clients.iter_mut().filter(|client| !client.waiting.is_empty()) {
+            client.waiting.retain(|notification| notification.chat() != Some(chat));
+            if client.waiting.is_empty() {
+                client.pending.take_if(|pending| pending.reason.is_some());
+            }
+        }
+        self.store_registrations();
     }
 
     /// Handles the service's verdict on a request. `response` describes it for an operator.

@@ -15,7 +15,7 @@ use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::protocol::push::PushApp;
 use stentor_entity_core::stanza::notification_filter::{NotificationKind, retracted_id};
 use stentor_entity_core::stanza::xep_0452_mentions::mentioning_id;
-use stentor_xmpp::{Jid, MessageType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaKind, has_device_name, ns};
 
 /// Milliseconds after which a new message wakes a client that did not come back. Services drop notifications, and
 /// still report success.
@@ -84,7 +84,7 @@ impl PushView<'_> {
         let now = self.now.monotonic;
         for index in 0..self.clients.len() {
             let is_due = self.clients.get(index).is_some_and(|client| {
-                named.is_none_or(|name| name == &*client.resource)
+                named.is_none_or(|name| has_device_name(&client.resource, name))
                     && client.should_wake(kind, at, client.app(self.hosts(), self.jid()))
                     && self.is_wanted(client, kind, stanza)
             });
@@ -145,9 +145,7 @@ impl PushView<'_> {
         // The sender may have been blocked, or the chat muted, while the message has waited.
         triggers.retain(|trigger| match trigger {
             WakeTrigger::Received(_, stanza) => self.notification_kind(stanza).is_some(),
-            WakeTrigger::Restored(notification) => notification
-                .empty_message()
-                .is_none_or(|message| !self.is_from_blocked(&message) && !self.is_chat_muted(&message)),
+            WakeTrigger::Restored(notification) => !self.is_unwanted(notification),
         });
         triggers.sort_by_key(|trigger| trigger.reason() != NotificationKind::Call);
         for number in clients.iter().copied() {

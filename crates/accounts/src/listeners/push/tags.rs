@@ -11,7 +11,7 @@ use super::PushView;
 use super::xep_0357_push::PushRegistration;
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
-use stentor_xmpp::BareJid;
+use stentor_xmpp::{BareJid, has_device_name};
 
 /// The tag of a registration that has moved to a resource with that tag.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,11 +21,6 @@ pub(super) struct TagLink {
     first: Option<Box<str>>,
     /// True if that one has come back after another. The registration then stays with it.
     is_final: bool,
-}
-
-/// True if the client with this resource has asked for this name.
-fn has_tag(resource: &str, tag: &str) -> bool {
-    resource == tag || resource.rsplit_once('/').is_some_and(|(prefix, _)| prefix == tag)
 }
 
 impl PushRegistration {
@@ -57,7 +52,7 @@ impl PushRegistration {
 
     /// True if it has to move to this resource, whose client is awake.
     fn follows(&self, name: &str, account: &BareJid, resources: &[Resource]) -> bool {
-        if !has_tag(name, self.name()) || !self.is_by_backend(account) {
+        if !has_device_name(name, self.name()) || !self.is_by_backend(account) {
             return false;
         }
         if *self.resource == *name {
@@ -121,7 +116,7 @@ impl PushView<'_> {
             new.tag_link = old.tag_link.clone().map(|link| TagLink { is_final: false, ..link });
             return;
         }
-        let tagged = self.clients().iter().filter(|resource| has_tag(resource.name(), &new.resource));
+        let tagged = self.clients().iter().filter(|resource| has_device_name(resource.name(), &new.resource));
         let newest = tagged.max_by_key(|resource| (resource.session.is_some(), resource.since));
         if let Some(resource) = newest.filter(|resource| resource.name() != &*new.resource) {
             new.move_to(resource.name(), resource.session.is_some());

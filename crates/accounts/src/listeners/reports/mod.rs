@@ -1,5 +1,6 @@
 //! Delivers a user's report to the list that operators read: the account sends it to its host, which stores it.
 
+mod room_authors;
 mod xep_0377_reports;
 
 use crate::user::{
@@ -7,11 +8,11 @@ use crate::user::{
     IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
 use stentor_engine::{EntityKey, LogId, QueryResult};
+use stentor_entity_core::ArchivedMessage;
 use stentor_entity_core::admin_tasks::reports::{self, MessageCopy, UserReport};
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::{ArchivedMessage, Hosts};
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
+use stentor_xmpp::{Jid, Stanza};
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
 const REPORTS_PER_HOUR_MAX: u32 = 100;
@@ -51,9 +52,9 @@ impl AccountListener for AbuseReportListener {
         for (collection, name, value) in report.records() {
             host.out.put(collection, name, value);
         }
-        if let Some(room) = room_to_query(host.hosts(), host.jid(), &report) {
-            let query = report.to_command(&room);
-            host.out.relay(EntityKey::Room(room), query);
+        // The reporter's account looks for the author of a private message. Two searches could name two people.
+        if report.author.is_none() && !report.names_private_message() {
+            host.query_room(&report);
         }
         let expiry_time = host.hosts().expiry_time(host.now.unix);
         host.query(vec![reports::expired_query(EXPIRY_BATCH_SIZE, expiry_time)], |host, rows| {
@@ -111,14 +112,18 @@ impl AbuseReportView<'_> {
         self.hour = hour;
         self.filed = filed + 1;
         self.send_to_host(report);
-        self.copy_messages(report, entries);
+        let Ok(reported) = Jid::parse(&report.reported) else { return };
+        if self.hosts().is_room_service(reported.domain()) {
+            self.find_relayed_author(report, reported, entries);
+        } else {
+            self.copy_messages(report, reported, entries);
+        }
     }
 
     /// Reads the reported messages, and sends the report again with them. Only those of the reported address are copied,
-    /// because the erasure of a person finds a copy by that address. So what a room has passed on is not.
-    fn copy_messages(&mut self, report: &UserReport, entries: Vec<LogId>) {
-        let Ok(reported) = Jid::parse(&report.reported) else { return };
-        if entries.is_empty() || self.hosts().is_room_service(reported.domain()) {
+    /// because the erasure of a person finds a copy by that address.
+    fn copy_messages(&mut self, report: &UserReport, reported: Jid, entries: Vec<LogId>) {
+        if entries.is_empty() {
             return;
         }
         let mut report = report.clone();
@@ -136,21 +141,18 @@ impl AbuseReportView<'_> {
         });
     }
 
-    /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
     fn send_to_host(&mut self, report: &UserReport) {
-        let host = self.jid().to_domain();
-        let message = report.to_message(&host, &host);
-        let target = EntityKey::User(host);
-        match self.stores_messages() {
-            true => self.post([(target, message)]),
-            false => self.out.relay(target, message),
+        self.send_report(EntityKey::User(self.jid().to_domain()), report);
+    }
+
+    /// Sends a report to the host or a room. It comes from the host's address, so that no client gets an error for it.
+    fn send_report(&mut self, target: EntityKey, report: &UserReport) {
+        let message = report.to_message(&self.jid().to_domain(), target.jid());
+        let has_outbox = self.jid().local().is_none() || self.stores_messages();
+        if has_outbox && !self.delivery().is_full(&self.hosts().limits, &target) {
+            self.post([(target, message)]);
+        } else {
+            self.out.relay(target, message);
         }
     }
-}
-
-/// The room that knows the author of a report, if that has none yet.
-pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
-    let room = FullJid::parse(&report.reported).ok()?.to_bare();
-    let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
-    (is_own && report.author.is_none()).then_some(room)
 }

@@ -314,12 +314,13 @@ impl AccountMucSubView<'_> {
             (SubscriberMessage::RoomSubscriptionEnd(RoomSubscriptionEnd { last }), Some(_)) => {
                 if let Some(subscription) = self.all.get_mut(name) {
                     subscription.is_over = true;
-                    subscription.undecided_after = None;
-                    subscription.log.last = last.map_or(subscription.log.position, |last| last.0);
-                    if last.is_none() {
-                        // The log has ended with its room, so no client can catch up.
-                        subscription.log.start = subscription.log.last;
+                    if let Some(last) = last {
+                        subscription.undecided_after = None;
+                        subscription.log.last = last.0;
                     }
+                }
+                if last.is_none() {
+                    self.on_room_ended(&room, stanza);
                 }
                 self.record_change(name);
                 self.deliver_room(&room, None);
@@ -339,6 +340,9 @@ impl AccountMucSubView<'_> {
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
         new.since = Some(self.now.unix);
+        if self.all.get(room.as_str()).is_some_and(|old| !old.last_messages.is_empty()) {
+            self.close_log(&room);
+        }
         match self.all.get(room.as_str()).cloned() {
             Some(old) => self.continue_subscription(old, &mut new),
             None => self.place_new(room.as_str()),

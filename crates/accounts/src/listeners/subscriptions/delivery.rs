@@ -5,6 +5,7 @@
 //! enters the room gets wrapped messages up to the start of its occupant session. From there the cursor follows that.
 
 use super::account::{AccountMucSubView, entries_query};
+use super::last_messages::last_page;
 use super::received::ReceivedRanges;
 use crate::user::Resource;
 use stentor_engine::{LogId, QueryResult, RoomCursors};
@@ -76,13 +77,17 @@ impl AccountMucSubView<'_> {
                 self.deliver_room(&room, None);
             }
         }
+        self.close_due_logs();
         self.trim_overflow();
         self.read_backlog();
     }
 
     /// Delivers as much of a page as the clients can take, moves the position, and reads on for those that are behind.
     pub(super) fn deliver_room(&mut self, room: &BareJid, page: Option<&SubscriptionPage>) {
-        let Some(log) = self.all.get(room.as_str()).map(|subscription| subscription.log) else { return };
+        let Some(subscription) = self.all.get(room.as_str()) else { return };
+        let log = subscription.log;
+        let last_page = last_page(subscription);
+        let page = last_page.as_ref().or(page);
         let mut position = log.position;
         let mut wanted = None::<u64>;
         for index in 0..self.clients().len() {
@@ -110,7 +115,9 @@ impl AccountMucSubView<'_> {
             self.mark_unsaved(room.as_str());
             self.set_timer();
         }
-        if let Some(after) = wanted {
+        if let Some(after) = wanted
+            && last_page.is_none()
+        {
             self.read_page(room.clone(), log, after, after);
         } else if !self.unsaved.contains(room.as_str()) && self.check_finished(room.as_str()) {
             self.mark_unsaved(room.as_str());
@@ -225,10 +232,13 @@ impl AccountMucSubView<'_> {
             .iter()
             .filter(|message| message.id.0 > cursor.at && message.id.0 <= limit)
             .peekable();
+        // A stream that waits to be resumed cannot read the messages of an ended room later, so it takes them now.
+        let is_last_page = self.all.get(room.as_str()).is_some_and(|own| !own.last_messages.is_empty());
         let is_ready = |account: &Self| {
             let client = account.clients().get(index);
-            client
-                .is_some_and(|client| client.session.is_some() && !client.is_behind(&account.hosts().limits))
+            client.is_some_and(|client| {
+                (client.session.is_some() || is_last_page) && !client.is_behind(&account.hosts().limits)
+            })
         };
         while let Some(message) = due.next_if(|_| is_ready(self)) {
             has_lost |= message.after.0 > at;

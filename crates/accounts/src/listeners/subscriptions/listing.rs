@@ -54,7 +54,7 @@ impl AccountMucSubView<'_> {
         }
         let Some(service) = self.room_service(response.from()) else { return false };
         if self.preloaded_count() + self.overflow.count() > LISTED_MAX {
-            let error = limit::full("subscriptions in one response", LISTED_MAX);
+            let error = limit::quota("subscriptions in one response", LISTED_MAX);
             self.fail_list(response, error);
             return true;
         }

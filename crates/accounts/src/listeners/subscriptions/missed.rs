@@ -10,7 +10,7 @@ use stentor_entity_core::node_model::item;
 use stentor_entity_core::room_model::RoomMessage;
 use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::webhooks::WebhookEventKind;
-use stentor_xmpp::{BareJid, ns};
+use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// Log entries that are read at once.
 const PAGE_SIZE: u32 = 100;
@@ -43,7 +43,7 @@ impl AccountMucSubView<'_> {
             let [QueryResult::Log(rows), bookmark] = &results[..] else { return };
             let subscription = account.all.get(room.as_str());
             // Another poll has decided these messages meanwhile, or the subscription has ended.
-            if subscription.is_none_or(|subscription| subscription.undecided_after != Some(undecided_after)) {
+            if subscription.is_none_or(|own| own.is_over || own.undecided_after != Some(undecided_after)) {
                 return;
             }
             let decided = account.decide_rows(&room, rows, bookmark);
@@ -73,14 +73,20 @@ impl AccountMucSubView<'_> {
             if is_connected && self.now.unix < message.at + ACK_TIMEOUT {
                 return index;
             }
-            let stanza = message.stanza.with_to(self.jid());
-            if self.notification_kind(&stanza).is_some()
-                && !self.is_muted_by_bookmark(Some(bookmark), room.as_str(), Some(&stanza))
-            {
-                self.emit(AccountFact::MissedInRoom(&stanza));
-            }
+            self.report_missed(room, message.stanza, Some(bookmark));
         }
         rows.len()
+    }
+
+    /// Reports a message that no client has acknowledged, if it would wake a phone. `bookmark` is the result of the query
+    /// for the room's bookmark.
+    pub(super) fn report_missed(&mut self, room: &BareJid, message: Stanza, bookmark: Option<&QueryResult>) {
+        let stanza = message.with_to(self.jid());
+        if self.notification_kind(&stanza).is_some()
+            && !self.is_muted_by_bookmark(bookmark, room.as_str(), Some(&stanza))
+        {
+            self.emit(AccountFact::MissedInRoom(&stanza));
+        }
     }
 
     fn set_undecided(&mut self, room: &BareJid, after: Option<u64>) {

@@ -321,7 +321,8 @@ impl AccountMucSubView<'_> {
             let Some((room, subscription)) = BareJid::parse(room).ok().zip(self.all.get(room)) else {
                 return false;
             };
-            self.clients().iter().any(|client| client.occupant_jid(room.as_str()).is_some())
+            !subscription.last_messages.is_empty()
+                || self.clients().iter().any(|client| client.occupant_jid(room.as_str()).is_some())
                 || clients.iter().any(|client| is_in_use_by(client, &room, &subscription.log))
         };
         rooms.iter().filter(|room| !is_used(room)).cloned().collect()

@@ -77,6 +77,10 @@ impl AccountListener for AccountWebhooks {
                         .with_text(EventText::Field("comment", comment)),
                 );
             }
+            AccountFact::SubscriptionChanged(change) => account.emit_subscription_events(change),
+            AccountFact::BlocklistChanged { addresses, is_blocked } => {
+                account.emit_block_events(addresses, is_blocked)
+            }
             AccountFact::EventEnd { is_reattaching: false } => {
                 account.request_missed_messages();
                 account.drop_ended_positions();

@@ -1,4 +1,5 @@
-//! The events `device.online` and `device.offline`. A device is a resource, and is online while it has a connection.
+//! The events `device.online` and `device.offline`. A device is online while a client with its [name](device_name) has a
+//! connection.
 //!
 //! The account stores which devices it has reported as online, in the same write as each event. So each change has one
 //! event, also across a restart or a takeover, after which the account is loaded without waiting for a login. A device
@@ -7,18 +8,18 @@
 use crate::user::{AccountFact, AccountListener, AccountView};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::ListenerRecoverFn;
 use stentor_entity_core::state::stored;
 use stentor_entity_core::webhooks::{EventDraft, WebhookEventKind};
-use stentor_xmpp::is_guest;
+use stentor_xmpp::{device_name, is_guest};
 
 /// The name of the record in the collection `state`, and of the one that has the account loaded with its slot.
 const ONLINE_RECORD: &str = "online-devices";
 
-/// The devices that are reported as online, or are about to be, by resource.
+/// The devices that are reported as online, or are about to be, by name.
 #[derive(Debug, Default)]
 pub(crate) struct DeviceEvents(BTreeMap<Box<str>, DeviceState>);
 
@@ -54,7 +55,9 @@ type DeviceEventsView<'a> = AccountView<'a, DeviceEvents>;
 impl AccountListener for DeviceEvents {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(ONLINE_RECORD, |devices, record| {
         let record: OnlineDevicesRecord = stored::decode(record).unwrap_or_default();
-        devices.0 = record.resources.into_iter().map(|name| (name, DeviceState::Online)).collect();
+        // Before 0.6.0, the record had whole resourceparts.
+        let names = record.resources.iter().map(|resource| device_name(resource).into());
+        devices.0 = names.map(|name| (name, DeviceState::Online)).collect();
     })];
 
     #[inline]
@@ -105,21 +108,23 @@ impl DeviceEventsView<'_> {
             && !is_guest(self.jid())
     }
 
-    fn connected_names(&self) -> impl Iterator<Item = &str> {
-        self.clients().iter().filter(|client| client.session.is_some()).map(|client| client.name())
+    fn connected_names(&self) -> BTreeSet<&str> {
+        let connected = self.clients().iter().filter(|client| client.session.is_some());
+        connected.map(|client| device_name(client.name())).collect()
     }
 
-    fn mark_missing(&mut self, name: &str, cause: OfflineCause) {
+    /// If another client of the device is connected, the end of the event undoes this.
+    fn mark_missing(&mut self, resource: &str, cause: OfflineCause) {
         let since = self.now.monotonic;
-        if let Some(state @ DeviceState::Online) = self.0.get_mut(name) {
+        if let Some(state @ DeviceState::Online) = self.0.get_mut(device_name(resource)) {
             *state = DeviceState::Missing { since, cause };
         }
     }
 
     /// Runs after each event, the timer's too. Emits the events that are due.
     fn update_devices(&mut self) {
-        let is_online = |name| self.0.get(name) == Some(&DeviceState::Online);
-        if self.connected_names().count() == self.0.len() && self.connected_names().all(is_online) {
+        let are_online = self.0.values().all(|state| *state == DeviceState::Online);
+        if are_online && self.connected_names().into_iter().eq(self.0.keys().map(|name| &**name)) {
             return;
         }
         self.follow_connections();
@@ -143,7 +148,7 @@ impl DeviceEventsView<'_> {
     /// Makes the states match the connections.
     fn follow_connections(&mut self) {
         let now = self.now.monotonic;
-        let connected: Vec<Box<str>> = self.connected_names().map(Into::into).collect();
+        let connected: Vec<Box<str>> = self.connected_names().into_iter().map(Into::into).collect();
         let mut others = std::mem::take(&mut self.0);
         for name in connected {
             let state = match others.remove(&name) {

@@ -5,10 +5,10 @@
 //! enables an account that an operator has disabled.
 
 use super::access::{AccessScope, expire_tokens};
-use super::disabled;
 use super::xep_0484_clients::with_clients;
-use crate::user::User;
+use super::{NameHolder, disabled};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
+use crate::user::{AccountFact, User};
 use stentor_auth::Credential;
 use stentor_engine::{self as engine, Effects, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
@@ -36,11 +36,15 @@ pub(super) fn create(
     if is_guest(&user.jid) {
         return engine::CommandReply::Exists;
     }
-    let reply = user.create(now, Credential::default().to_json().into(), effects);
+    let holder = if create.is_successor { NameHolder::New } else { NameHolder::Same };
+    let reply = user.create(now, Credential::default().to_json().into(), holder, effects);
     if reply == engine::CommandReply::Done {
         let mut new = ExternalIdentity::default();
         new.password_changed = create.password_changed;
         new.updated(create.id, create.issuer, create.is_confirmed, now).put(effects);
+        if create.is_restricted {
+            user.emit(now, AccountFact::CreatedRestricted, effects);
+        }
     }
     reply
 }

@@ -1,7 +1,7 @@
 //! The account itself, and commands of operators.
 
 use super::access::AccessScope;
-use super::external;
+use super::{NameHolder, external};
 use crate::user::{AccountFact, User};
 use bytes::Bytes;
 use stentor_engine::{CommandReply, Effects, Entity, EntityCommand, Now, RequestId, SessionInfo};
@@ -9,7 +9,7 @@ use stentor_entity_core::account_model::collection::ACCOUNT;
 use stentor_entity_core::account_model::status::AccountGeneration;
 use stentor_entity_core::account_model::{CREDENTIALS, CreationRecord};
 use stentor_entity_core::delivery::id_timestamp;
-use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
+use stentor_entity_core::protocol::accounts::{EraseTrashedAccount, RemoveFormerUser};
 use stentor_entity_core::protocol::operators::DirectRequest;
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::transfer::{self, Importer};
@@ -52,6 +52,10 @@ impl User {
                 Some(DirectRequest::CreateExternalAccount(create)) => {
                     external::create(self, now, create, effects)
                 }
+                Some(DirectRequest::RecordFormerUser(former)) => self.record_former_user(former, effects),
+                Some(DirectRequest::RemoveFormerUser(RemoveFormerUser {})) => {
+                    self.remove_former_user(now, effects)
+                }
                 // The entity of a host has no account, but handles requests about its invitations.
                 _ if self.is_vacant() => CommandReply::NotFound,
                 Some(DirectRequest::StanzaSubmission(submission)) => {
@@ -67,7 +71,9 @@ impl User {
             },
             // XEP-0175 2: a guest's name is valid for one login only.
             EntityCommand::CreateAccount(_) if stentor_xmpp::is_guest(&self.jid) => CommandReply::Exists,
-            EntityCommand::CreateAccount(credentials) => self.create(now, credentials, effects),
+            EntityCommand::CreateAccount(credentials) => {
+                self.create(now, credentials, NameHolder::New, effects)
+            }
             EntityCommand::SetCredentials(credentials, except) => {
                 self.set_credentials(now, credentials, except.as_deref(), effects)
             }
@@ -102,14 +108,22 @@ impl User {
 
     /// Creates the account. An earlier account may have had the same address, and others may remember its data. So
     /// the names of forwards and the versions of the roster begin with the current time, and cannot match old ones.
-    pub(crate) fn create(&mut self, now: Now, credentials: Bytes, effects: &mut Effects) -> CommandReply {
+    pub(crate) fn create(
+        &mut self,
+        now: Now,
+        credentials: Bytes,
+        holder: NameHolder,
+        effects: &mut Effects,
+    ) -> CommandReply {
         if self.account.is_some() || self.is_closed || self.jid.local().is_none() {
             return if self.account.is_some() { CommandReply::Exists } else { CommandReply::NotFound };
         }
+        let dormant_rights = self.dormant_rights.take();
         self.discard_import(now, effects);
         self.cancel_history_expiry(effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
-        let previous_removed = self.last_removal();
+        let replaces_former_user = dormant_rights.is_some() && holder == NameHolder::New;
+        let previous_removed = if replaces_former_user { now.unix } else { self.last_removal() };
         CreationRecord::new(now.unix, (previous_removed > 0).then_some(previous_removed)).put(effects);
         self.account = Some(AccountMetadata {
             created: now.unix,
@@ -123,6 +137,9 @@ impl User {
         self.delivery.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);
+        if let Some(rights) = dormant_rights {
+            self.settle_dormant_rights(now, *rights, holder, effects);
+        }
         if self.imported.is_none() {
             self.emit(now, AccountFact::Created, effects);
             crate::user::admin_tasks::welcome(self, now, effects);
@@ -168,7 +185,8 @@ impl User {
         CommandReply::Done
     }
 
-    fn sessions(&self) -> Vec<SessionInfo> {
+    /// The clients, as operators see them.
+    pub(crate) fn sessions(&self) -> Vec<SessionInfo> {
         let info = |resource: &crate::user::Resource| SessionInfo {
             jid: resource.jid.clone(),
             is_connected: resource.session.is_some(),

@@ -5,8 +5,10 @@ mod closing;
 mod devices;
 mod disabled;
 mod external;
+mod former_users;
 mod invitation_list;
 mod lifecycle;
+mod mute;
 mod password_reset;
 mod removal;
 mod removed_names;
@@ -21,6 +23,7 @@ mod xep_0401_invite_command;
 mod xep_0484_clients;
 
 pub(crate) use devices::{LIST_DEVICES, REMOVE_DEVICE};
+pub(crate) use former_users::NameHolder;
 pub(crate) use invitation_list::{list_invitations, regroup_invitations, revoke_invitations};
 pub(crate) use lifecycle::AccountMetadata;
 pub(crate) use revoked_sessions::{REVOKED_SESSIONS, RevokedSessions};

@@ -12,6 +12,7 @@ use stentor_engine::{
 use stentor_entity_core::account_model::collection::{MEMBERSHIPS, SUBSCRIPTIONS};
 use stentor_entity_core::account_model::status::check_self_removal;
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::node_model::notification::NotificationOutcome;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::SelfRemovalNotice;
 use stentor_entity_core::state::stored::ROWS_MAX;
@@ -122,8 +123,10 @@ impl User {
             returned.filter_map(|row| self.error_for(&LogEntry::from_row(row).ok()?.stanza)).collect();
         self.delivery.post_all(now, errors, effects);
         for id in open {
+            self.inbox.decide_outcome(id, NotificationOutcome::Dropped);
             self.inbox.mark_delivered(id);
         }
+        self.report_outcomes(now, effects);
         self.settle_acknowledged();
         self.write_settled(now, effects);
     }
@@ -158,8 +161,16 @@ impl User {
         for contact in contacts {
             self.cancel_subscriptions(now, &contact, effects);
         }
+        self.clear_name(now, account.knows_services, effects);
+        self.emit(now, AccountFact::Removed, effects);
+        CommandReply::Done
+    }
+
+    /// Erases all that is stored under the name, and reports the removal to its rooms, its nodes and its host.
+    pub(super) fn clear_name(&mut self, now: Now, knows_services: bool, effects: &mut Effects) {
         self.erase_stored(effects);
         self.disabled = None;
+        self.mute = None;
         self.roster = Roster::default();
         if !stentor_xmpp::is_guest(&self.jid) {
             // The last id of the log then shows when the account was removed.
@@ -170,12 +181,10 @@ impl User {
         self.settled.clear();
         self.online.clear();
         self.streams.clear();
-        self.emit(now, AccountFact::Removing { knows_services: account.knows_services }, effects);
+        self.emit(now, AccountFact::Removing { knows_services }, effects);
         self.reset_listeners();
         for feature in FEATURES.iter() {
             (feature.on_removed)(self, now, effects);
         }
-        self.emit(now, AccountFact::Removed, effects);
-        CommandReply::Done
     }
 }

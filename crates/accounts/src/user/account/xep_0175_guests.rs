@@ -40,7 +40,7 @@ impl User {
             return false;
         }
         effects.put(SUSPENDED, GUEST_RECORD, "{}");
-        self.create(now, GUEST_CREDENTIALS.into(), effects) == CommandReply::Done
+        self.create(now, GUEST_CREDENTIALS.into(), super::NameHolder::New, effects) == CommandReply::Done
     }
 
     /// Removes a guest that has no clients left, after its sent messages have arrived.

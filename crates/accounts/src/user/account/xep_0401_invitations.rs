@@ -18,6 +18,7 @@ use stentor_entity_core::protocol::invitations::{
     ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationEndNotice,
     InvitationRequest, RedeemInvitation, ReleaseInvitation, RevokeInvitations, UserInvite,
 };
+use stentor_entity_core::stanza::limit::LimitKind;
 use stentor_xmpp::{BareJid, Jid, StanzaCondition, StanzaError};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
@@ -180,7 +181,8 @@ fn decide(
                 let text = format!(
                     "you already have {created} unused invitations; wait until one is used or expires"
                 );
-                return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
+                let error = StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text);
+                return Err(LimitKind::Quota.add_to(error));
             }
             create(
                 user,

@@ -8,6 +8,7 @@ use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::user::received::ReceivedStanza;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Effects, ForwardOutcome, Now, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::is_online;
 use stentor_entity_core::admin_tasks::{Announcement, AnnouncementOutcome};
 use stentor_entity_core::state::stored;
 use stentor_xml::ElementBuilder;
@@ -46,7 +47,7 @@ pub(in crate::user) fn welcome(user: &mut User, now: Now, effects: &mut Effects)
 
 /// Delivers an announcement, unless the account has already received it, or its domain is closed.
 pub(super) fn receive(user: &User, announcement: Announcement) -> HandlerResult {
-    if user.is_closed || announcement.is_for_online && user.resources.is_empty() {
+    if user.is_closed || announcement.is_for_online && !is_online(&user.sessions()) {
         return json_response(&AnnouncementOutcome::Offline);
     }
     let next = move |user: &mut User,

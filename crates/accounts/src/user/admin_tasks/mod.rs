@@ -9,6 +9,7 @@ use super::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclu
 use super::{AccountFact, User, account};
 use serde::Serialize;
 use stentor_engine::{Effects, LogId, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::relayed_authors::RelayedAuthor;
 use stentor_entity_core::admin_tasks::erasure::ErasureResult;
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
@@ -41,13 +42,22 @@ fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> H
             let person = parse_address(&erasure.person)?;
             user.erase_contact(request.now, &person, effects);
             user.delivery.forget_sender(&person, LogId::END, effects);
+            let queries =
+                vec![StoreQuery::LogOpen { limit: ROWS_MAX }, RelayedAuthor::query(&person, ROWS_MAX)];
             let next: IqContinuation = Box::new(move |user, request, query_result, effects| {
-                if let [QueryResult::Log(waiting)] = &query_result[..] {
+                if let [QueryResult::Log(waiting), relayed] = &query_result[..] {
                     user.withdraw_published_by(request.now, person.as_str(), waiting, effects);
+                    for record in RelayedAuthor::read(relayed) {
+                        record.delete(effects);
+                    }
                 }
                 json_response(&ErasureResult::default())
             });
-            Ok(HandlerResponse::Query(vec![StoreQuery::LogOpen { limit: ROWS_MAX }], next))
+            Ok(HandlerResponse::Query(queries, next))
+        }
+        (AdminCommand::Mute { mute, .. }, false) => {
+            user.set_mute(request.now, mute, effects);
+            json_response(&true)
         }
         (AdminCommand::Invitations { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
         (AdminCommand::Revoke(ids), false) => {

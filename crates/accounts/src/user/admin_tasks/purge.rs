@@ -1,7 +1,7 @@
 //! Removes what a banned person has sent to this account, and what a banned account still has to send.
 
 use super::{json_response, parse_address};
-use crate::user::contacts::{SubscriptionType, carbon_sender};
+use crate::user::contacts::{SubscriptionActor, SubscriptionType, carbon_sender};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::user::{AccountFact, User};
 use std::collections::BTreeSet;
@@ -14,7 +14,9 @@ use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 /// Removes a batch of the archived messages. The first batch also includes all offline messages.
 pub(super) fn remove(command: PurgeCommand) -> HandlerResult {
     let sender = parse_address(&command.sender)?;
-    let mut queries = vec![command.query(Some(&sender), command.start())];
+    // No index has the entries of a domain.
+    let contact = sender.local().is_some().then_some(&sender);
+    let mut queries = vec![command.query(contact, command.start())];
     queries.extend(command.before.is_none().then_some(StoreQuery::LogOpen { limit: ROWS_MAX }));
     let next = move |user: &mut User,
                      request: &IqRequest<'_>,
@@ -39,7 +41,7 @@ impl User {
         (archived, open): (&[LogRow], &[LogRow]),
         effects: &mut Effects,
     ) -> PurgeResult {
-        let is_sender = |from: &Jid| from.bare() == sender.as_str();
+        let is_sender = |from: &Jid| is_covered_by(from, sender);
         let is_spam = |row: &&LogRow| {
             LogEntry::from_row(row).is_ok_and(|LogEntry { at, direction, stanza, .. }| {
                 let is_message = matches!(direction, EntryDirection::In(_)) && !stanza.is_error();
@@ -51,12 +53,11 @@ impl User {
         let undelivered: BTreeSet<LogId> = self.inbox.undelivered().collect();
         let kept = spam(archived);
         let open = spam(open);
-        let has_request =
-            |user: &Self| user.roster.get(sender).is_some_and(|item| item.extras.request.is_some());
+        let requesters = if command.before.is_none() { self.requesters_among(sender) } else { Vec::new() };
         let purge_result = PurgeResult {
             waiting: open.intersection(&undelivered).count() as u64,
             archived: kept.difference(&undelivered).count() as u64,
-            requests: u64::from(command.before.is_none() && has_request(self)),
+            requests: requesters.len() as u64,
             is_sole_owner: false,
             next: next_position(archived),
         };
@@ -76,14 +77,26 @@ impl User {
                 effects,
             );
         }
-        if purge_result.requests > 0
-            && let Some(item) = self.roster.get(sender).map(|item| item.without_shares())
-        {
+        for requester in &requesters {
+            let Some(item) = self.roster.get(requester).map(|item| item.without_shares()) else { continue };
             // RFC 6121 3.3.3: as if the sender had withdrawn the request.
             let change = item.subscription.inbound(SubscriptionType::Unsubscribe);
-            self.set_subscription(now, item, change.subscription, change.push, effects);
+            self.set_subscription(
+                now,
+                item,
+                change.subscription,
+                change.push,
+                SubscriptionActor::Contact,
+                effects,
+            );
         }
         purge_result
+    }
+
+    /// The addresses whose contact requests wait: the sender's own, or those at its domain.
+    fn requesters_among(&self, sender: &BareJid) -> Vec<BareJid> {
+        let requests = self.roster.iter().filter(|item| item.pending_request().is_some());
+        requests.map(|item| item.jid.clone()).filter(|jid| is_covered_by(&jid.to_jid(), sender)).collect()
     }
 
     /// Drops the account's messages since this time that wait for other servers. Their sender gets no error.
@@ -119,5 +132,10 @@ impl User {
 /// True if a message is from this person, or is a copy of such a message.
 fn is_from(message: &Stanza, sender: &BareJid) -> bool {
     let copied = carbon_sender(message);
-    message.from().into_iter().chain(&copied).any(|from| from.bare() == sender.as_str())
+    message.from().into_iter().chain(&copied).any(|from| is_covered_by(from, sender))
+}
+
+/// True if an address is this person's, or is at this domain.
+fn is_covered_by(address: &Jid, sender: &BareJid) -> bool {
+    [address.bare(), address.domain()].contains(&sender.as_str())
 }

@@ -2,14 +2,12 @@
 //!
 //! The sender decides, because only it can tell a client's stanza from one that a backend sends in the account's name.
 
-use crate::user::{User, is_marker};
-use std::collections::VecDeque;
-use stentor_engine::EntityKey;
+use crate::user::{Resource, User, is_marker};
+use stentor_engine::{Effects, EntityKey};
 use stentor_entity_core::delivery::DedupKey;
 use stentor_entity_core::node_model::changes::enrolled_others;
 use stentor_entity_core::node_model::{PubSubError, action_element};
 use stentor_entity_core::stanza::notification_filter::is_mediated_invitation;
-use stentor_entity_core::state::lazy_box::ConstEmpty;
 use stentor_xml::Element;
 use stentor_xmpp::{
     IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
@@ -21,19 +19,18 @@ fn is_off_the_record(stanza: &Stanza) -> bool {
         && ["no-store", "no-permanent-store"].iter().any(|hint| stanza.has_child(hint, ns::HINTS))
 }
 
-/// The requests of others that an account remembers. All occupants of a room may ask a newcomer at once.
+/// The property of a client with the keys of the requests that it has got and not answered, the oldest first. As a
+/// property, it outlives a takeover and a planned restart.
+const OPEN_REQUESTS_PROPERTY: &str = "open requests";
+/// The requests that are remembered for a client. All occupants of another server's room may ask a newcomer at once.
 const OPEN_REQUESTS_MAX: usize = 1_024;
 
-/// The requests that the account's clients have got and not answered, the oldest first.
-#[derive(Debug, Default)]
-pub(crate) struct UnansweredIqRequests(VecDeque<DedupKey>);
-
-impl ConstEmpty for UnansweredIqRequests {
-    const EMPTY: &'static Self = &Self(VecDeque::new());
+fn open_requests(resource: &Resource) -> Vec<&str> {
+    resource.properties.get(OPEN_REQUESTS_PROPERTY).unwrap_or_default().split_whitespace().collect()
 }
 
-fn request_key(requester: &Jid, iq: &Stanza) -> DedupKey {
-    DedupKey::from_parts([requester.as_str(), iq.id().unwrap_or_default()])
+fn request_key(requester: &Jid, iq: &Stanza) -> String {
+    DedupKey::from_parts([requester.as_str(), iq.id().unwrap_or_default()]).to_string()
 }
 
 /// True for a request that only names what it asks for, such as a ping, service discovery, or data by its hash.
@@ -43,21 +40,32 @@ fn is_empty_query(payload: &Element) -> bool {
 }
 
 impl User {
-    /// Notes a request that a client gets, so that its response may pass.
-    pub(in crate::user) fn expect_response(&mut self, request: &Stanza) {
+    /// Notes a request that this client is about to get, so that its response may pass.
+    pub(in crate::user) fn expect_response(&mut self, index: usize, request: &Stanza, effects: &mut Effects) {
         let Some(from) = request.from() else { return };
-        if self.hosts.has_direct_chats(self.jid.domain()) || from.is_bare() {
+        // A room of this server knows its open requests itself.
+        let passes_anyway = from.is_bare() || self.hosts.is_room_service(from.domain());
+        if self.hosts.has_direct_chats(self.jid.domain()) || passes_anyway {
             return;
         }
-        let open = &mut self.open_requests.0;
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let key = request_key(from, request);
+        let mut open = open_requests(resource);
         if open.len() >= OPEN_REQUESTS_MAX {
-            open.pop_front();
+            open.remove(0);
         }
-        open.push_back(request_key(from, request));
+        open.push(&key);
+        let open = open.join(" ");
+        resource.properties.set(OPEN_REQUESTS_PROPERTY, Some(&open));
+        resource.send_snapshot(effects);
     }
 
     /// The error for a client's stanza that others would get outside of a room's archive, if the host has no direct chats.
-    pub(in crate::user) fn check_direct_chat(&mut self, stanza: &Stanza) -> Option<StanzaError> {
+    pub(in crate::user) fn check_direct_chat(
+        &mut self,
+        index: usize,
+        stanza: &Stanza,
+    ) -> Option<StanzaError> {
         if self.hosts.has_direct_chats(self.jid.domain()) {
             return None;
         }
@@ -66,7 +74,7 @@ impl User {
         }
         let to = stanza.to()?;
         let is_to_other = to.local().is_some() && to.bare() != self.jid.as_str();
-        if !is_to_other || self.take_open_request(to, stanza) {
+        if !is_to_other || self.take_open_request(index, to, stanza) {
             return None;
         }
         let text = if self.is_direct(to, stanza) {
@@ -116,14 +124,21 @@ impl User {
         }
     }
 
-    /// Forgets the request that a stanza responds to. Returns false if there is none.
-    fn take_open_request(&mut self, to: &Jid, stanza: &Stanza) -> bool {
+    /// Forgets the request that a client's stanza responds to. Returns false if there is none.
+    ///
+    /// The session gets no snapshot of that, because it hands the response to the next owner if this one is lost first.
+    fn take_open_request(&mut self, index: usize, to: &Jid, stanza: &Stanza) -> bool {
         if stanza.kind() != StanzaKind::Iq || !matches!(stanza.iq_type(), IqType::Result | IqType::Error) {
             return false;
         }
+        let Some(resource) = self.resources.get_mut(index) else { return false };
         let key = request_key(to, stanza);
-        let position = self.open_requests.0.iter().position(|open| *open == key);
-        position.and_then(|position| self.open_requests.0.remove(position)).is_some()
+        let mut open = open_requests(resource);
+        let Some(position) = open.iter().position(|open| *open == key) else { return false };
+        open.remove(position);
+        let open = (!open.is_empty()).then(|| open.join(" "));
+        resource.properties.set(OPEN_REQUESTS_PROPERTY, open.as_deref());
+        true
     }
 
     /// True if a request would subscribe another person to a node elsewhere, or make one its owner. A service of this

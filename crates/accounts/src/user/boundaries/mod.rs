@@ -10,8 +10,6 @@ mod refresh;
 mod restricted;
 mod sender_groups;
 
-pub(super) use direct_chats::UnansweredIqRequests;
-
 use super::User;
 use super::feature::StanzaDirection;
 use super::received::{FilterStep, ReceivedStanza};

@@ -3,6 +3,7 @@
 mod approvals;
 mod names;
 mod online;
+mod operator;
 mod presence_resync;
 mod rfc_6121_presence;
 mod rfc_6121_roster;
@@ -22,8 +23,9 @@ pub(crate) use presence_resync::{
 };
 pub(crate) use rfc_6121_presence::{DIRECTED_MAX, bare_presence};
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
-pub(crate) use rfc_6121_subscription::SubscriptionType;
+pub(crate) use rfc_6121_subscription::{RosterSubscription, SubscriptionType};
 pub(crate) use roster::{Roster, RosterItem};
+pub(crate) use subscribing::{SubscriptionActor, SubscriptionChange};
 pub(crate) use transfer::exported_contact;
 pub(crate) use xep_0012_last_activity::FEATURE as LAST_ACTIVITY;
 pub(crate) use xep_0191_blocking::{Blocklist, FEATURE as BLOCKING, carbon_sender, hidden_from};

@@ -12,6 +12,7 @@ use crate::user::{AccountFact, User};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityKey, Now};
+use stentor_entity_core::Hosts;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::DirectedPresenceMarker;
 use stentor_entity_core::protocol::remote::DomainReachableNotice;
@@ -136,16 +137,32 @@ impl User {
         }
         let domain = stanza.from().map(Jid::domain).unwrap_or_default();
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
-            let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
-            let affected: Vec<BareJid> =
-                contacts.filter(|contact| contact.domain() == domain).cloned().collect();
-            for contact in affected {
-                self.queue_resync(contact);
-            }
             self.emit(received.now, AccountFact::DomainReachable(domain), effects);
-            self.schedule_resync(effects);
+            self.schedule_resync_with(|_, contact| contact.domain() == domain, effects);
         }
         FilterStep::CONSUMED
+    }
+
+    /// A stream has outlived a restart, during which other servers could not deliver presence. Most do not retry that.
+    /// `shown` are the clients there that the stream shows as available.
+    pub(crate) fn resync_after_restart(&mut self, now: Now, shown: &[Jid], effects: &mut Effects) {
+        if self.resources.iter().any(|resource| resource.presence.is_some()) {
+            self.emit(now, AccountFact::RemoteClientsRestored(shown), effects);
+            let is_remote = |hosts: &Hosts, contact: &BareJid| {
+                matches!(hosts.entity_of(&contact.to_jid()), Some(EntityKey::Domain(_)))
+            };
+            self.schedule_resync_with(is_remote, effects);
+        }
+    }
+
+    fn schedule_resync_with(&mut self, predicate: impl Fn(&Hosts, &BareJid) -> bool, effects: &mut Effects) {
+        let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
+        let affected: Vec<BareJid> =
+            contacts.filter(|contact| predicate(&self.hosts, contact)).cloned().collect();
+        for contact in affected {
+            self.queue_resync(contact);
+        }
+        self.schedule_resync(effects);
     }
 
     fn schedule_resync(&self, effects: &mut Effects) {

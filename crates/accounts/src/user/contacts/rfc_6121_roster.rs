@@ -2,11 +2,15 @@
 
 use super::rfc_6121_subscription::SubscriptionState;
 use super::roster::RosterItem;
+use super::subscribing::SubscriptionActor;
 use crate::user::feature::{IqTarget, ProtocolFeature};
-use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin};
 use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::account_model::collection::{ROSTER, STATE};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::contacts::{DeclineRequest, IncludeRequests, ListPresence};
+use stentor_entity_core::stanza::limit::LimitKind;
 use stentor_xml::{ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 
@@ -14,6 +18,8 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[
         (IqTarget::OwnAccount, ns::ROSTER, User::roster_iq),
         (IqTarget::Account, ns::ROSTER, |user, request, _| user.reject_roster_iq(request)),
+        (IqTarget::Operator, DeclineRequest::NAMESPACE, User::decline_request),
+        (IqTarget::Operator, ListPresence::NAMESPACE, |user, _, _| user.list_presence()),
         // Appendix E.1.3: clients of RFC 3921 establish a session. There is nothing left to do for that.
         (IqTarget::OwnAccount, ns::SESSION, |_, _, _| Ok(HandlerResponse::Empty)),
         (IqTarget::Server, ns::SESSION, |_, _, _| Ok(HandlerResponse::Empty)),
@@ -33,7 +39,7 @@ impl User {
             "the roster can have at most {} contacts; remove a contact first",
             self.hosts.limits.roster_items_max
         );
-        StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
+        LimitKind::Quota.add_to(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text))
     }
 
     /// A roster get (2.2), which also asks for pushes, or a roster set (2.3 to 2.5).
@@ -71,6 +77,10 @@ impl User {
         let mut query = ElementBuilder::new("query", ns::ROSTER).attr("ver", &version);
         for item in self.roster.iter().filter(|item| item.is_visible()) {
             query = item.write(query);
+        }
+        let has_marker = request.payload.child(IncludeRequests::NAME, IncludeRequests::NAMESPACE).is_some();
+        if has_marker && request.origin == RequestOrigin::Operator {
+            query = self.write_requests(query);
         }
         Ok(HandlerResponse::Payload(query.build()))
     }
@@ -124,6 +134,7 @@ impl User {
                 Some("from") => SubscriptionState::From,
                 _ => item.subscription.state,
             };
+            self.report_subscription(request.now, &item, SubscriptionActor::Contact, effects);
         }
         self.change_item(request.now, item, true, effects);
         Ok(HandlerResponse::Empty)
@@ -149,7 +160,9 @@ impl User {
     /// Removes the item of a removed account, which needs no notice. The groups that still share it end that themselves.
     pub(crate) fn erase_contact(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
         let Some(item) = self.roster.get(jid) else { return };
-        self.replace_item(now, item.cleared(), effects);
+        let cleared = item.cleared();
+        self.report_subscription(now, &cleared, SubscriptionActor::Contact, effects);
+        self.replace_item(now, cleared, effects);
         self.put_roster_version(effects);
     }
 

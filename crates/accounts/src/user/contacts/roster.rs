@@ -131,6 +131,16 @@ impl RosterItem {
         self.extras = RosterItemExtras { request, ..(*self.extras).clone() }.into();
     }
 
+    /// The subscription that the item has without groups.
+    pub(crate) fn own_subscription(&self) -> RosterSubscription {
+        self.extras.shared.as_ref().map_or(self.subscription, |own| own.subscription)
+    }
+
+    /// The contact's request, if it still waits for an answer. Up to 0.5.0, one stayed stored after `user.befriend`.
+    pub(crate) fn pending_request(&self) -> Option<&str> {
+        if self.own_subscription().state.is_pending_in() { self.extras.request.as_deref() } else { None }
+    }
+
     /// Sets [`RosterItemExtras::account_name`].
     pub(super) fn set_account_name(&mut self, name: &str) {
         self.extras = RosterItemExtras { account_name: Some(name.into()), ..(*self.extras).clone() }.into();
@@ -346,9 +356,9 @@ impl Roster {
         self.get(contact).is_some_and(RosterItem::is_in_use)
     }
 
-    /// The number of contacts that have only sent a request.
-    pub(crate) fn request_count(&self) -> usize {
-        self.items.iter().filter(|item| item.is_in_use() && !item.is_visible()).count()
+    /// The contacts that have only sent a request.
+    pub(crate) fn requesters(&self) -> impl Iterator<Item = &BareJid> {
+        self.items.iter().filter(|item| item.is_in_use() && !item.is_visible()).map(|item| &item.jid)
     }
 
     /// All items, sorted by address.
@@ -363,10 +373,7 @@ impl Roster {
 
     /// Contacts that get the user's presence whether or not they are in a common group.
     pub(crate) fn own_subscribers(&self) -> impl Iterator<Item = &BareJid> {
-        let is_subscriber = |item: &&RosterItem| {
-            item.extras.shared.as_ref().map_or(item.subscription, |own| own.subscription).state.is_from()
-        };
-        self.items.iter().filter(is_subscriber).map(|item| &item.jid)
+        self.items.iter().filter(|item| item.own_subscription().state.is_from()).map(|item| &item.jid)
     }
 
     /// Contacts whose presence the user gets.

@@ -3,6 +3,7 @@
 use super::rfc_6121_presence::bare_presence;
 use super::rfc_6121_subscription::SubscriptionState;
 use super::roster::{RosterItem, SharedGroupEntry};
+use super::subscribing::SubscriptionActor;
 use crate::user::{AccountFact, User};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now};
@@ -161,6 +162,8 @@ impl User {
         }
         item.is_listed = true;
         item.subscription.state = SubscriptionState::Both;
+        item.set_request(None);
+        self.report_subscription(now, &item, SubscriptionActor::Account, effects);
         self.change_item(now, item, true, effects);
         if !was_mutual && self.hosts.get(contact.domain()).is_some() {
             self.introduce(now, contact, effects);

@@ -4,15 +4,36 @@
 use super::rfc_6121_subscription::{FollowUpPresence, RosterSubscription, SubscriptionType};
 use super::roster::RosterItem;
 use crate::user::{AccountFact, User};
+use std::collections::BTreeMap;
 use stentor_engine::{Effects, EntityEvent, LogId, Now};
 use stentor_entity_core::RouteTarget;
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
-/// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are refused,
-/// so that mass requests cannot exhaust the server (3.1.3).
+/// Requests that may wait for the user's answer, without those of contacts on the roster and of blocked senders.
+/// Further ones are refused, so that mass requests cannot exhaust the server (3.1.3).
 const REQUESTS_MAX: usize = 500;
+/// Stored requests, with those that a block holds back. Beyond that, a new one replaces one of these.
+const STORED_REQUESTS_MAX: usize = 3 * REQUESTS_MAX;
 /// The maximum size of a request, in bytes. It is stored until the user answers.
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
+
+/// The side that has caused a change of a subscription. An operator acts as the account.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SubscriptionActor {
+    Account,
+    Contact,
+}
+
+/// A change of the subscriptions between the user and a contact, without those that groups add.
+#[derive(Debug)]
+pub(crate) struct SubscriptionChange<'a> {
+    pub contact: &'a BareJid,
+    pub before: RosterSubscription,
+    pub after: RosterSubscription,
+    /// The contact's request, if one waits after the change.
+    pub request: Option<&'a str>,
+    pub actor: SubscriptionActor,
+}
 
 impl User {
     /// Handles a subscription stanza from one of the user's own clients (A.2).
@@ -65,7 +86,14 @@ impl User {
         if change.route {
             self.send_subscription(now, stanza, effects);
         }
-        self.set_subscription(now, item, change.subscription, change.push, effects);
+        self.set_subscription(
+            now,
+            item,
+            change.subscription,
+            change.push,
+            SubscriptionActor::Account,
+            effects,
+        );
         if change.notify == Some(FollowUpPresence::Available) && !self.stores_outgoing() {
             self.send_presence_to(&contact, true, effects);
         }
@@ -74,6 +102,38 @@ impl User {
     /// Rejects a request that exceeds the limit that `text` describes.
     fn reject_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
         self.bounce(request, StanzaError::new(StanzaCondition::PolicyViolation).with_text(text), effects);
+    }
+
+    /// True if no further request may wait.
+    fn has_too_many_requests(&self) -> bool {
+        let shown = self.roster.requesters().filter(|sender| !self.refuses_sender(&sender.to_jid()));
+        shown.count() >= REQUESTS_MAX
+    }
+
+    /// Makes room for a request if too many are stored. It drops one of the blocked domain that has sent the most.
+    fn drop_excess_request(&mut self, now: Now, effects: &mut Effects) {
+        if self.roster.requesters().count() < STORED_REQUESTS_MAX {
+            return;
+        }
+        let mut by_domain: BTreeMap<&str, Vec<&BareJid>> = BTreeMap::new();
+        for sender in self.roster.requesters().filter(|sender| self.refuses_sender(&sender.to_jid())) {
+            by_domain.entry(sender.domain()).or_default().push(sender);
+        }
+        let Some(sender) = by_domain.into_values().max_by_key(Vec::len).and_then(|mut senders| senders.pop())
+        else {
+            return;
+        };
+        let item = self.roster.own_item(sender);
+        self.set_subscription(
+            now,
+            item,
+            RosterSubscription::default(),
+            false,
+            SubscriptionActor::Account,
+            effects,
+        );
+        effects
+            .limit_reached("Too many contact requests of blocked senders are held back, so one was dropped.");
     }
 
     /// Handles a subscription stanza from a contact (A.3).
@@ -99,7 +159,7 @@ impl User {
         item.subscription.approved |= is_expected;
         let change = item.subscription.inbound(kind);
         if change.deliver && kind == SubscriptionType::Subscribe {
-            if !item.is_visible() && self.roster.request_count() >= REQUESTS_MAX {
+            if !item.is_visible() && self.has_too_many_requests() {
                 let text = format!(
                     "the recipient already has {REQUESTS_MAX} pending subscription requests; try again later"
                 );
@@ -108,6 +168,9 @@ impl User {
             if stanza.size() > REQUEST_BYTES_MAX {
                 let text = format!("a subscription request can have at most {REQUEST_BYTES_MAX} bytes");
                 return self.reject_subscription(&stanza, text, effects);
+            }
+            if !item.is_visible() {
+                self.drop_excess_request(now, effects);
             }
             item.set_request(Some(text(&stanza)));
         }
@@ -127,7 +190,14 @@ impl User {
             (true, _) => self.send_to_interested(&stanza, effects),
             (false, _) => {}
         }
-        self.set_subscription(now, item, change.subscription, change.push, effects);
+        self.set_subscription(
+            now,
+            item,
+            change.subscription,
+            change.push,
+            SubscriptionActor::Contact,
+            effects,
+        );
         if change.notify == Some(FollowUpPresence::Available) && !self.stores_outgoing() {
             self.send_presence_to(&contact, true, effects);
         }
@@ -154,7 +224,14 @@ impl User {
         }
         let item = self.roster.own_item(&contact);
         let change = item.subscription.inbound(kind);
-        self.set_subscription(now, item, change.subscription, change.push, effects);
+        self.set_subscription(
+            now,
+            item,
+            change.subscription,
+            change.push,
+            SubscriptionActor::Contact,
+            effects,
+        );
     }
 
     /// Gives the user's own item of a contact another subscription.
@@ -164,6 +241,7 @@ impl User {
         mut item: RosterItem,
         next: RosterSubscription,
         is_pushed: bool,
+        actor: SubscriptionActor,
         effects: &mut Effects,
     ) {
         let is_same = item.subscription == next;
@@ -173,6 +251,7 @@ impl User {
         if !next.state.is_pending_in() {
             item.set_request(None);
         }
+        self.report_subscription(now, &item, actor, effects);
         if item.is_empty() && self.roster.shares(&item.jid).is_empty() {
             if self.roster.get(&item.jid).is_some() {
                 self.delete_item(now, &item.jid, effects);
@@ -182,16 +261,39 @@ impl User {
         }
     }
 
+    /// Tells the listeners if the user's own item of a contact is about to get another subscription, that of `next`.
+    pub(super) fn report_subscription(
+        &mut self,
+        now: Now,
+        next: &RosterItem,
+        actor: SubscriptionActor,
+        effects: &mut Effects,
+    ) {
+        let before = self.roster.get(&next.jid).map(RosterItem::own_subscription).unwrap_or_default();
+        let after = next.own_subscription();
+        if before.state != after.state {
+            let change = SubscriptionChange {
+                contact: &next.jid,
+                before,
+                after,
+                request: next.pending_request(),
+                actor,
+            };
+            self.emit(now, AccountFact::SubscriptionChanged(&change), effects);
+        }
+    }
+
     /// Ends both subscriptions of a contact that is removed from the roster (2.5.2).
     pub(crate) fn cancel_subscriptions(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
         let Some(item) = self.roster.get(contact) else { return };
-        let subscription = item.without_shares().subscription;
+        let subscription = item.own_subscription();
         if item.subscription.state.is_from() {
             self.send_presence_to(contact, false, effects);
         }
         for kind in subscription.removal() {
             self.send_subscription_to(now, contact, kind, effects);
         }
+        self.report_subscription(now, &RosterItem::new(contact.clone()), SubscriptionActor::Account, effects);
     }
 
     /// Sends a contact a subscription request or response in the user's name.
@@ -271,7 +373,7 @@ impl User {
 
     /// The open requests of people who are not blocked.
     pub(crate) fn pending_requests(&self) -> Vec<Stanza> {
-        let waiting = self.roster.iter().filter_map(|item| item.extras.request.as_deref());
+        let waiting = self.roster.iter().filter_map(RosterItem::pending_request);
         let requests = waiting.filter_map(|request| Stanza::parse(request).ok());
         requests.filter(|request| !self.is_from_blocked(request)).collect()
     }

@@ -20,9 +20,7 @@ pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, Transf
         ..TransferRosterItem::new(&record.key, item.subscription.attribute())
     };
     let request = item
-        .extras
-        .request
-        .as_deref()
+        .pending_request()
         .map(|xml| TransferRecord::Request { jid: contact.jid.clone(), xml: xml.into() });
     let records = item.is_visible().then_some(TransferRecord::Contact(contact)).into_iter().chain(request);
     Some(records.map(|record| (0, record)).collect())

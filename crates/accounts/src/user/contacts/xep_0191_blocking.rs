@@ -2,8 +2,8 @@
 //! stanzas are not archived, copied or forwarded. A block can contain a report to the operator
 //! (`listeners/reports/xep_0377_reports.rs`).
 //!
-//! Messages that have arrived before the block, and that no client has, are not delivered any more. They stay in the
-//! archive. Errors for the account's own messages still arrive.
+//! Messages and requests that have arrived before the block, and still wait, are held back until it ends. The same
+//! applies when the operator blocks their server. Errors for the account's own messages still arrive.
 
 use super::rfc_6121_presence::bare_presence;
 use crate::user::feature::{IqTarget, ProtocolFeature, StanzaDirection};
@@ -156,19 +156,58 @@ impl User {
     /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
     fn block(&mut self, now: Now, items: BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
         if self.blocklist.0.union(&items).count() > BLOCKED_MAX {
-            return Err(limit::full("blocked addresses", BLOCKED_MAX));
+            return Err(limit::quota("blocked addresses", BLOCKED_MAX));
         }
         let added = Blocklist(items.difference(&self.blocklist.0).cloned().collect());
         for to in self.subscribers_of(&added) {
             self.send_presence_to_address(&to, false, effects);
         }
-        self.blocklist.0.extend(added.0);
+        self.blocklist.0.extend(added.0.iter().cloned());
         self.end_blocked_directed_presence(now, effects);
-        // 3.3: a resumed stream would otherwise still deliver their stanzas.
-        self.withdraw_unacknowledged(|user, stanza, _| user.is_blocked_or_carbon(stanza), effects);
+        self.hold_back_blocked(effects);
         self.on_blocklist_changed(&list("block", &items), effects);
-        self.emit(now, AccountFact::BlocklistChanged(&items), effects);
+        self.emit(now, AccountFact::BlocklistChanged { addresses: &added.0, is_blocked: true }, effects);
         Ok(HandlerResponse::Empty)
+    }
+
+    /// 3.3: keeps what blocked senders have sent earlier from the clients, also from a stream that is resumed.
+    fn hold_back_blocked(&mut self, effects: &mut Effects) {
+        self.apply_blocks_to_inbox();
+        let is_withdrawn = |user: &Self, stanza: &Stanza, entry: Option<LogId>| {
+            // A message that is held back stays in a stream until its resumption shows whether the client has it.
+            let is_held_back = entry.is_some_and(|id| user.is_entry_held_back(id));
+            // The client must learn that the rooms and contacts of a blocked server are gone.
+            let is_departure = stanza.kind() == StanzaKind::Presence
+                && stanza.presence_type() == PresenceType::Unavailable
+                && stanza.from().is_some_and(|from| !user.is_blocked(from));
+            !is_held_back && !is_departure && user.is_blocked_or_carbon(stanza)
+        };
+        self.withdraw_unacknowledged(is_withdrawn, effects);
+    }
+
+    /// Delivers the messages and requests that a block has held back. `was_blocked` selects the senders of requests.
+    fn release_unblocked(&mut self, was_blocked: impl Fn(&Jid) -> bool, effects: &mut Effects) {
+        // Clients that became available during the block have not seen these requests.
+        for request in self.pending_requests() {
+            if request.from().is_some_and(&was_blocked) {
+                self.send_to_available(&request, effects);
+            }
+        }
+        if self.apply_blocks_to_inbox() {
+            self.deliver_waiting(effects);
+        }
+    }
+
+    /// Applies a change of the servers that the operator has blocked.
+    pub(crate) fn follow_server_blocks(&mut self, effects: &mut Effects) {
+        let Some(before) = self.hosts_before_blocks.take() else { return };
+        self.release_unblocked(|sender| before.is_server_blocked(sender.domain()), effects);
+        self.hold_back_blocked(effects);
+    }
+
+    fn is_entry_held_back(&self, id: LogId) -> bool {
+        self.inbox.waiting.get(&id).is_some_and(|entry| entry.is_held_back())
+            || self.inbox.outcomes.is_ending(id)
     }
 
     /// Ends the directed presence to blocked addresses, and so leaves blocked rooms. No later presence reaches them, so
@@ -198,6 +237,7 @@ impl User {
         if self.blocklist.0.len() > BLOCKED_MAX {
             notes.push(format!("it has more than {BLOCKED_MAX} addresses, so none can be added"));
         }
+        self.apply_blocks_to_inbox();
         self.on_blocklist_changed(&list("block", &BTreeSet::new()), effects);
     }
 
@@ -212,12 +252,7 @@ impl User {
         for to in self.subscribers_of(&unblocked) {
             self.send_presence_to_address(&to, true, effects);
         }
-        // Clients that became available during the block have not seen the requests of these people.
-        let is_from_unblocked =
-            |request: &Stanza| request.from().is_some_and(|from| unblocked.contains(from));
-        for request in self.pending_requests().into_iter().filter(is_from_unblocked) {
-            self.send_to_available(&request, effects);
-        }
+        self.release_unblocked(|sender| unblocked.contains(sender), effects);
         // The user's clients missed the presence of these contacts while they were blocked. So it is requested again.
         let is_seen_again =
             |contact: &Jid| unblocked.contains(contact) || !unblocked.clients_of(contact).is_empty();
@@ -228,7 +263,7 @@ impl User {
             self.send_to(seen.iter(), &probe, effects);
         }
         self.on_blocklist_changed(&list("unblock", items), effects);
-        self.emit(now, AccountFact::BlocklistChanged(&unblocked.0), effects);
+        self.emit(now, AccountFact::BlocklistChanged { addresses: &unblocked.0, is_blocked: false }, effects);
         Ok(HandlerResponse::Empty)
     }
 
@@ -256,11 +291,26 @@ impl User {
         self.blocklist.contains(other) && !is_own()
     }
 
+    /// False if neither the user nor the operator has blocked anybody.
+    pub(crate) fn has_blocks(&self) -> bool {
+        !self.blocklist.0.is_empty() || self.hosts.has_blocked_servers()
+    }
+
+    /// True if the user has blocked this address, or the operator its server.
+    pub(crate) fn is_blocked_sender(&self, sender: &Jid) -> bool {
+        self.is_on_blocklist(sender) || self.hosts.is_server_blocked(sender.domain())
+    }
+
+    /// True if nothing that this address has sent may be delivered, because of a block or a boundary.
+    pub(crate) fn refuses_sender(&self, sender: &Jid) -> bool {
+        self.is_blocked_sender(sender) || self.is_beyond_boundary(sender)
+    }
+
     /// True if a stanza for this user is from a blocked sender. Errors do not count: they respond to the user's own
     /// stanzas, and the server writes most of them.
     pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
-        let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.is_blocked(sender));
-        let has_blocked_author = || !self.blocklist.0.is_empty() && is_blocked(named_author(stanza).as_ref());
+        let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.refuses_sender(sender));
+        let has_blocked_author = || self.has_blocks() && is_blocked(named_author(stanza).as_ref());
         !stanza.is_error() && (is_blocked(stanza.from()) || has_blocked_author())
     }
 
@@ -272,35 +322,53 @@ impl User {
         effects: &mut Effects,
     ) {
         for index in 0..self.resources.len() {
-            let Some(resource) = self.resources.get_mut(index) else { return };
-            let jid = resource.jid.clone();
-            let is_connected = resource.session.is_some();
-            let Some(management) = &mut resource.management else { continue };
-            let queue = std::mem::take(&mut management.queue);
-            let mut left = UnackedQueue::starting_at(queue.acknowledged());
-            for mut unacked_stanza in queue {
-                let entry = unacked_stanza.source.pending_entry();
-                let stanza =
-                    Stanza::from_bytes(&unacked_stanza.bytes).filter(|stanza| predicate(self, stanza, entry));
-                // A connected client is about to respond to the request.
-                if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != StanzaKind::Iq) {
-                    self.bounce_request(&unacked_stanza.bytes, effects);
-                    let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
-                    let source = entry.map_or(StanzaSource::Transient, StanzaSource::Log);
-                    unacked_stanza = UnackedStanza { bytes: empty.to_bytes(), source, ..unacked_stanza };
-                }
-                let size = unacked_stanza.bytes.len();
-                left.push(unacked_stanza, size);
+            self.withdraw_from(index, &predicate, effects);
+        }
+    }
+
+    /// Withdraws the matching stanzas from the client at `index`, as [`Self::withdraw_unacknowledged`] describes.
+    pub(crate) fn withdraw_from(
+        &mut self,
+        index: usize,
+        predicate: &impl Fn(&Self, &Stanza, Option<LogId>) -> bool,
+        effects: &mut Effects,
+    ) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let jid = resource.jid.clone();
+        let is_connected = resource.session.is_some();
+        let Some(management) = &mut resource.management else { return };
+        let queue = std::mem::take(&mut management.queue);
+        let mut left = UnackedQueue::starting_at(queue.acknowledged());
+        for mut unacked_stanza in queue {
+            let entry = unacked_stanza.source.pending_entry();
+            let stanza =
+                Stanza::from_bytes(&unacked_stanza.bytes).filter(|stanza| predicate(self, stanza, entry));
+            // A connected client is about to respond to the request.
+            if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != StanzaKind::Iq) {
+                self.bounce_request(&unacked_stanza.bytes, effects);
+                let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
+                let source = match entry {
+                    // The acknowledgement of the empty message must not settle the entry.
+                    Some(id) if self.is_entry_held_back(id) => {
+                        self.release_entry(id);
+                        StanzaSource::Transient
+                    }
+                    Some(id) => StanzaSource::Log(id),
+                    None => StanzaSource::Transient,
+                };
+                unacked_stanza = UnackedStanza { bytes: empty.to_bytes(), source, ..unacked_stanza };
             }
-            if let Some(management) = self.resources.get_mut(index).and_then(|r| r.management.as_mut()) {
-                management.queue = left;
-            }
+            let size = unacked_stanza.bytes.len();
+            left.push(unacked_stanza, size);
+        }
+        if let Some(management) = self.resources.get_mut(index).and_then(|r| r.management.as_mut()) {
+            management.queue = left;
         }
     }
 
     /// True if a stanza is from a blocked sender, or is a copy of such a message (XEP-0280).
     fn is_blocked_or_carbon(&self, stanza: &Stanza) -> bool {
-        self.is_from_blocked(stanza) || carbon_sender(stanza).is_some_and(|from| self.is_blocked(&from))
+        self.is_from_blocked(stanza) || carbon_sender(stanza).is_some_and(|from| self.refuses_sender(&from))
     }
 
     /// 5: presence to a contact must not reach those of its clients that are blocked. An account of this server gets

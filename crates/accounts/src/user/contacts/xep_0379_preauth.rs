@@ -2,6 +2,7 @@
 //! without manual approval. The person's request has the token from the invitation link. Each token works once.
 
 use super::rfc_6121_subscription::SubscriptionType;
+use super::subscribing::SubscriptionActor;
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
@@ -77,7 +78,7 @@ impl User {
         let tokens = &mut self.preauth_tokens.tokens;
         tokens.retain(|(_, ends)| *ends > expiry_time);
         if tokens.len() >= TOKENS_MAX {
-            return Err(limit::full("open invitations of an account", TOKENS_MAX));
+            return Err(limit::quota("open invitations of an account", TOKENS_MAX));
         }
         tokens.push((token.into(), ends));
         self.store_preauth_tokens(effects);
@@ -152,6 +153,13 @@ impl User {
         if change.route {
             self.send_subscription_to(now, contact, SubscriptionType::Subscribe, effects);
         }
-        self.set_subscription(now, item, change.subscription, change.push, effects);
+        self.set_subscription(
+            now,
+            item,
+            change.subscription,
+            change.push,
+            SubscriptionActor::Account,
+            effects,
+        );
     }
 }

@@ -43,8 +43,13 @@ impl User {
 
     /// True if a connected client gets an entry for this resource. With `is_device_only`, no other one does.
     fn is_reached(&self, named: Option<&str>, is_device_only: bool) -> bool {
-        let exists = || self.resources.iter().any(|resource| Some(resource.name()) == named);
-        (!is_device_only || exists()) && self.is_present(named)
+        match named {
+            Some(name) if is_device_only => self
+                .resources
+                .iter()
+                .any(|resource| resource.session.is_some() && resource.has_device_name(name)),
+            _ => self.is_present(named),
+        }
     }
 
     /// True if this message counts as missed in case its recipient is absent.

@@ -9,7 +9,7 @@
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
-use super::inbox::is_device_only;
+use super::inbox::{InboxEntry, is_device_only};
 use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use crate::user::timer::UserTimer;
@@ -18,6 +18,7 @@ use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, StoreQuery, ToSession};
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::node_model::notification::NotificationOutcome;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::stanza::xep_0203_delay;
@@ -39,6 +40,16 @@ impl Resource {
         self.delivery_mode = DeliveryMode::Silent;
         self.is_silent = true;
         UserTimer::Silence(self.attachment).set(FIRST_STANZA_TIMEOUT, effects);
+    }
+}
+
+impl InboxEntry {
+    /// True if its address names this resource. A notification for a device also reaches each resource with that tag.
+    pub(super) fn is_addressed_to(&self, resource: &Resource) -> bool {
+        match self.addressed_resource.as_deref() {
+            Some(name) if self.is_device_only => resource.has_device_name(name),
+            name => name == Some(resource.name()),
+        }
     }
 }
 
@@ -91,7 +102,8 @@ impl User {
             return false;
         };
         match waiting.addressed_resource.as_deref() {
-            Some(name) if name == resource.name() => true,
+            _ if waiting.is_blocked || self.inbox.outcomes.is_ending(id) => false,
+            Some(_) if waiting.is_addressed_to(resource) => true,
             Some(_) if waiting.is_device_only => false,
             Some(name) if !waiting.is_shared && self.resources.iter().any(|other| other.name() == name) => {
                 false
@@ -106,7 +118,7 @@ impl User {
             return false;
         };
         // A message to another resource is for one client, and not for each later one.
-        let is_its_own = waiting.addressed_resource.as_deref().is_none_or(|name| name == resource.name());
+        let is_its_own = waiting.addressed_resource.is_none() || waiting.is_addressed_to(resource);
         let is_shared = waiting.is_shared && resource.session.is_some();
         // An offer outlasts a lost connection. Otherwise newer entries would be queued for the stream first.
         let is_offered = (is_shared || resource.offered.contains(&id)) && !waiting.is_delivered;
@@ -168,9 +180,10 @@ impl User {
     /// names the entries of other clients. A silent client has only got messages to its full address, and carbon
     /// copies if it asked for them in its login (XEP-0386).
     pub(crate) fn restore_received(&mut self, index: usize, id: LogId) {
-        let addressed = self.inbox.waiting.get(&id).and_then(|waiting| waiting.addressed_resource.as_deref());
-        let may_be_unread =
-            |resource: &Resource| addressed == Some(resource.name()) || resource.wants_carbons();
+        let waiting = self.inbox.waiting.get(&id);
+        let may_be_unread = |resource: &Resource| {
+            waiting.is_some_and(|waiting| waiting.is_addressed_to(resource)) || resource.wants_carbons()
+        };
         if self.resources.get(index).is_some_and(may_be_unread) {
             self.record_received(index, id);
         } else {
@@ -223,7 +236,7 @@ impl User {
         self.settle_one(id);
     }
 
-    fn settle_one(&mut self, id: LogId) {
+    pub(super) fn settle_one(&mut self, id: LogId) {
         self.settle_within(id..=id);
     }
 
@@ -327,7 +340,7 @@ impl User {
             let owner = self.resources.iter().enumerate().find(|(_, resource)| resource.name() == name);
             !waiting.is_device_only && owner.is_none_or(|(at, owner)| at != index && owner.session.is_none())
         };
-        !waiting.is_delivered
+        waiting.is_pending()
             && waiting.addressed_resource.as_deref().is_none_or(is_for_any)
             && !self.is_for(id, index)
     }
@@ -462,11 +475,16 @@ impl User {
 
     fn deliver_row(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
         let Ok(entry) = LogEntry::from_row(row) else { return self.inbox.forget(row.id) };
+        // An imported entry may be older than the block list.
+        if self.apply_blocks_to(row.id) {
+            return;
+        }
         if self.is_from_blocked(&entry.stanza) {
-            // XEP-0191 3.3: the sender was blocked after the message had arrived. The archive still has it.
+            // A boundary was drawn after the message had arrived. The archive still has it.
             if let Some(resource) = self.resources.get_mut(index) {
                 resource.log_position = row.id.max(resource.log_position);
             }
+            self.inbox.decide_outcome(row.id, NotificationOutcome::Dropped);
             return self.mark_delivered(row.id);
         }
         let mut stanza = self.entry_with_stanza_id(row.id, &entry);

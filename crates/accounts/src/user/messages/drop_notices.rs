@@ -1,14 +1,17 @@
 //! Notices that tell a user that offline messages were dropped.
 //!
 //! A notice is an offline message itself, and is written together with the removal. So it is as safe as the messages
-//! that it replaces. At most one of each kind waits, and it does not count towards the quota.
+//! that it replaces. At most one of each kind waits, or for notifications one of each subscription. It does not count
+//! towards the quota.
 
+use super::inbox_kind::InboxEntryKind;
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::id_timestamp;
-use stentor_entity_core::node_model::event;
+use stentor_entity_core::node_model::notification::NotificationSubject;
+use stentor_entity_core::node_model::{event, gap};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_entity_core::stanza::xep_0452_mentions;
 use stentor_xml::ElementBuilder;
@@ -16,6 +19,9 @@ use stentor_xmpp::{MessageType, Stanza, ns};
 
 /// The prefix of a notice's id. The name of its kind, a hyphen and the time follow.
 const ID_PREFIX: &str = "offline-dropped-";
+/// The notices of gaps that name a node of this server, and likewise those that name another. For further gaps, the account
+/// gets one notice without a node.
+const GAP_NOTICES_MAX: usize = 1_000;
 
 /// The kind of offline messages that were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +30,7 @@ pub(super) enum DroppedKind {
     Markers,
     /// Messages that stay in the archive.
     Archived,
-    /// PubSub notifications for a device that has not come back.
+    /// PubSub notifications.
     Notifications,
     /// Messages that the server, one of its rooms or one of its nodes has written itself.
     Notices,
@@ -61,8 +67,8 @@ impl DroppedKind {
                  message archive."
             ),
             Self::Notifications => format!(
-                "Your offline storage was full, so PubSub notifications since {since} were dropped for a device that \
-                 stayed offline. Fetch the items of its nodes to catch up."
+                "Too many PubSub notifications were waiting for you at {since}, so some were dropped. Fetch the items to \
+                 catch up."
             ),
             Self::Notices => format!(
                 "Your offline storage was full, so notices from the server, its rooms or its PubSub nodes since {since} \
@@ -72,8 +78,7 @@ impl DroppedKind {
     }
 }
 
-/// True if a host, a room or a node of this server has written the message. An ordinary notification does not count,
-/// because its node reports the gap with the next one.
+/// True if a host, a room or a node of this server has written the message. An ordinary notification does not count.
 pub(super) fn is_server_notice(stanza: &Stanza, hosts: &Hosts) -> bool {
     let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
     if hosts.is_pubsub_service(from.domain()) {
@@ -120,18 +125,61 @@ impl User {
         self.store_drop_notice(now, DroppedKind::Notices, now.unix, effects);
     }
 
+    /// Tells a subscriber and the backend that notifications of a node were dropped, unless an unread notice says so.
+    ///
+    /// The notice is a headline, so it is no chat message, and wakes nobody. It waits all the same.
+    pub(super) fn report_gap(&mut self, now: Now, subject: &NotificationSubject, effects: &mut Effects) {
+        let kind = DroppedKind::Notifications;
+        let is_remote = subject.is_remote(&self.hosts);
+        // A connected client may have read these before this gap.
+        let in_flight = self.held_by_connected();
+        let mut named = 0;
+        let mut has_general_notice = false;
+        for (id, entry) in &self.inbox.waiting {
+            if entry.kind != InboxEntryKind::DropNotice(kind) || entry.is_delivered || in_flight.contains(id)
+            {
+                continue;
+            }
+            match entry.subject.as_deref() {
+                Some(known) if known.has_same_subscription(subject) => return,
+                Some(_) => named += usize::from(entry.is_of_remote_node == is_remote),
+                None => has_general_notice = true,
+            }
+        }
+        let mut notice = self.drop_notice(now, kind, now.unix, MessageType::Headline);
+        if named < GAP_NOTICES_MAX {
+            notice.set_to(Some(subject.subscriber.clone()));
+            gap::add_headers(&mut notice, subject);
+        } else if has_general_notice {
+            return;
+        }
+        let is_for_device = notice.to().is_some_and(|to| !to.is_bare());
+        let targets = if is_for_device { TargetResources::Device } else { TargetResources::Any };
+        self.append_incoming(&LogEntry::new(now, EntryDirection::In(targets), notice), effects);
+        self.deliver_waiting(effects);
+        self.delivery.emit_gap(now, &self.hosts, subject, effects);
+        effects.limit_reached(format!(
+            "Too many notifications are queued for {}, so some were dropped (offline_messages_max, offline_bytes_max).",
+            subject.subscriber
+        ));
+    }
+
     /// Stores a notice, unless one of this kind waits. `since` is the time of the first message that was dropped.
     fn store_drop_notice(&mut self, now: Now, kind: DroppedKind, since: u64, effects: &mut Effects) {
         if self.inbox.has_notice(kind) {
             return;
         }
-        let text = kind.text(&timestamp(since));
         // Some apps hide headlines, so the notice is a chat message.
-        let mut notice =
-            Stanza::message(MessageType::Chat).with_from(self.jid.to_domain()).with_to(&self.jid);
-        notice.set_id(Some(&format!("{ID_PREFIX}{}-{}", kind.name(), now.unix)));
-        notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
+        let notice = self.drop_notice(now, kind, since, MessageType::Chat);
         self.append_incoming(&LogEntry::new(now, EntryDirection::In(TargetResources::Any), notice), effects);
         self.deliver_waiting(effects);
+    }
+
+    /// A notice to the account. `since` is the time of the first message that was dropped.
+    fn drop_notice(&self, now: Now, kind: DroppedKind, since: u64, message_type: MessageType) -> Stanza {
+        let mut notice = Stanza::message(message_type).with_from(self.jid.to_domain()).with_to(&self.jid);
+        notice.set_id(Some(&format!("{ID_PREFIX}{}-{}", kind.name(), now.unix)));
+        notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&kind.text(&timestamp(since))).build());
+        notice
     }
 }

@@ -1,34 +1,28 @@
-//! Notifications that must not be lost, from the publish-subscribe services of this server (XEP-0060 8.2,
-//! `pubsub#notification_type`).
+//! Notifications that must not be lost, from publish-subscribe services (XEP-0060 8.2, `pubsub#notification_type`).
 //!
 //! Somebody can subscribe with the address of one device. RFC 6121 8.5.3.2.1 does not let other resources have a
-//! message to a resource that does not exist. So the account keeps the notification until that resource is back. A
-//! device may never come back. So its notifications leave room for messages to the person, and old ones make room for
-//! new ones.
+//! message to a resource that does not exist. So the account keeps the notification until that resource is back, within
+//! the [quota](super::notification_quota).
 //!
-//! A notification follows its item, by the [`NotificationMetadata`] in it: it is withdrawn when the item expires, or
-//! when its publisher is erased.
+//! A notification of this server follows its item and its subscription. It ends when the item expires or its publisher is
+//! erased, by the [`NotificationMetadata`] in it, and when its node sends a [`NotificationWithdrawal`].
 
-use super::drop_notices::DroppedKind;
 use super::inbox::InboxEntry;
 use super::last_items::ItemNotification;
 use crate::user::User;
-use crate::user::messages::DeliveryDecision;
+use crate::user::messages::{DeliveryDecision, must_store};
 use crate::user::received::{FilterStep, ReceivedStanza, rejected};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, LogId, LogRow, Now};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
-use stentor_entity_core::delivery::id_timestamp;
-use stentor_entity_core::node_model::event;
+use stentor_entity_core::node_model::notification::{NotificationOutcome, NotificationSubject};
+use stentor_entity_core::node_model::{event, gap};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::nodes::NotificationMetadata;
+use stentor_entity_core::protocol::nodes::{NotificationMetadata, NotificationWithdrawal};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, ns};
 
-/// Milliseconds for which a notification waits for its device, if others need the room: 30 days.
-const NOTIFICATION_TTL: u64 = 30 * 24 * 3_600 * 1_000;
-
 /// True for a durable notification from a service of any server, unless it begins or ends a subscription.
-pub(super) fn is_ordinary_notification(stanza: &Stanza) -> bool {
+pub(crate) fn is_ordinary_notification(stanza: &Stanza) -> bool {
     let is_ordinary =
         || stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| !event::changes_subscription(&event));
     stanza.message_type() == MessageType::Normal
@@ -38,22 +32,44 @@ pub(super) fn is_ordinary_notification(stanza: &Stanza) -> bool {
 }
 
 impl User {
-    /// Keeps a notification for the device in its address. One to the bare JID continues like any other message, if
-    /// there is room for it.
-    ///
-    /// A node's last item is not sent reliably. For a client that is online it is stored too, or it would overtake the
-    /// notifications in the log, and be copied to other devices. It is dropped if a newer item has overtaken it.
-    pub(crate) fn store_notification(
+    /// Handles a notification from a service of this server. No rule about its sender applies any more.
+    pub(crate) fn store_local_notification(
         &mut self,
         received: ReceivedStanza<'_>,
         effects: &mut Effects,
     ) -> FilterStep {
-        let ReceivedStanza { now, stanza, is_reliable, .. } = received;
-        if !self.is_notification(stanza) {
+        if !self.is_notification(received.stanza) {
             return FilterStep::Continue;
         }
+        self.store_notification(received, effects)
+    }
+
+    /// Handles a notification from another server or a component, which has passed all rules about its sender.
+    pub(crate) fn store_remote_notification(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let stanza = received.stanza;
+        if !is_ordinary_notification(stanza) || self.is_notification(stanza) || !must_store(stanza) {
+            return FilterStep::Continue;
+        }
+        self.store_notification(ReceivedStanza { is_reliable: true, ..received }, effects)
+    }
+
+    /// Keeps a notification for the device in its address. One to the bare JID continues like any other message.
+    ///
+    /// A node's last item is not sent reliably. For a client that is online it is stored too, or it would overtake the
+    /// notifications in the log, and be copied to other devices. It is dropped if a newer item has overtaken it.
+    fn store_notification(&mut self, received: ReceivedStanza<'_>, effects: &mut Effects) -> FilterStep {
+        let ReceivedStanza { now, stanza, is_reliable, .. } = received;
         let Some(to) = stanza.to() else { return FilterStep::Continue };
-        if NotificationMetadata::has_expired(stanza, now.unix) {
+        if let Some(subject) = gap::reported(stanza)
+            && stanza.from() == Some(&subject.service)
+        {
+            self.report_gap(now, &subject, effects);
+        }
+        if NotificationMetadata::end_of(stanza, now.unix).is_some() {
             return FilterStep::CONSUMED;
         }
         let item = ItemNotification::from_stanza(stanza);
@@ -61,17 +77,18 @@ impl User {
             return FilterStep::CONSUMED;
         }
         let is_online = match to.resource() {
-            Some(name) => self.resources.iter().any(|resource| resource.name() == name),
+            Some(name) => self.resources.iter().any(|resource| resource.has_device_name(name)),
             None => self.resources.iter().any(|resource| resource.accepts_messages()),
         };
         if !is_reliable && !is_online {
             return FilterStep::Continue;
         }
         let delivery = if is_online { DeliveryDecision::Named } else { DeliveryDecision::Offline };
-        let has_room = is_online || to.is_bare() || self.evict_device_notifications(now, effects);
-        let fits = has_room
-            && (self.has_capacity_for(delivery, stanza) || self.evict_for_backend(now, stanza, effects));
-        if !fits {
+        let is_ordinary = is_ordinary_notification(stanza);
+        if !is_ordinary
+            && !self.has_capacity_for(delivery, stanza)
+            && !self.evict_for_backend(now, stanza, effects)
+        {
             self.report_full_inbox(effects);
             self.report_refused(now, stanza, effects);
             // The type of this error is `wait`, so the subscription does not end.
@@ -83,13 +100,71 @@ impl User {
         if to.is_bare() && is_reliable {
             return FilterStep::Continue;
         }
+        if is_ordinary && !self.admit_notification(now, delivery, stanza, effects) {
+            return FilterStep::CONSUMED;
+        }
         let targets = if to.is_bare() { TargetResources::Any } else { TargetResources::Device };
         self.store_and_deliver(now, LogEntry::new(now, EntryDirection::In(targets), stanza.clone()), effects);
         FilterStep::CONSUMED
     }
 
-    /// Withdraws the notifications whose items [have expired](NotificationMetadata::has_expired). It runs before each
-    /// event, so no client gets one, and none takes the room of a new one.
+    /// Handles a node's withdrawal. It is accepted whatever the account's state, since it only removes.
+    pub(crate) fn handle_withdrawal(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let stanza = received.stanza;
+        let Some(withdrawal) = NotificationWithdrawal::from_stanza(stanza) else {
+            return FilterStep::Continue;
+        };
+        let is_covered = |subject: &NotificationSubject| {
+            stanza.from() == Some(&subject.service)
+                && stanza.to() == Some(&subject.subscriber)
+                && withdrawal.covers(subject)
+        };
+        let withdrawn =
+            self.inbox.waiting.iter().filter(|(_, entry)| entry.subject.as_deref().is_some_and(is_covered));
+        let withdrawn: BTreeSet<LogId> = withdrawn.map(|(id, _)| *id).collect();
+        self.end_notifications(received.now, &withdrawn, NotificationOutcome::Withdrawn, effects);
+        FilterStep::CONSUMED
+    }
+
+    /// Keeps these notifications from all clients that do not have them yet. One that the archive has stays there.
+    pub(super) fn end_notifications(
+        &mut self,
+        now: Now,
+        ids: &BTreeSet<LogId>,
+        outcome: NotificationOutcome,
+        effects: &mut Effects,
+    ) {
+        self.track_sent_notifications();
+        let mut erased = BTreeSet::new();
+        let mut is_held = false;
+        for id in ids.iter().copied() {
+            let Some(entry) = self.inbox.waiting.get_mut(&id) else { continue };
+            entry.expires_at = None;
+            let InboxEntry { holders, is_archived, .. } = *entry;
+            if is_archived {
+                self.mark_delivered(id);
+                self.settle_one(id);
+            } else if holders > 0 && self.inbox.outcomes.was_sent(id) {
+                self.inbox.outcomes.begin_ending(id, outcome);
+            } else {
+                self.inbox.decide_outcome(id, outcome);
+                is_held |= holders > 0;
+                erased.insert(id);
+            }
+        }
+        if is_held {
+            self.erase_entries(now, &erased, effects);
+        } else {
+            self.erase_unsent_entries(now, &erased, effects);
+        }
+    }
+
+    /// Withdraws the notifications whose items [have expired](NotificationMetadata::end_of). It runs before each event,
+    /// so no client gets one, and none takes the room of a new one.
     pub(crate) fn withdraw_expired(&mut self, now: Now, effects: &mut Effects) {
         let Some(next_expiry) = self.inbox.next_expiry else { return };
         // A session that has yet to attach may bring a copy.
@@ -98,13 +173,8 @@ impl User {
         }
         let has_expired = |entry: &InboxEntry| entry.expires_at.is_some_and(|at| at.get() <= now.unix);
         let expired = self.inbox.waiting.iter().filter(|(_, entry)| has_expired(entry));
-        let is_held = expired.clone().any(|(_, entry)| entry.holders > 0);
         let expired: BTreeSet<LogId> = expired.map(|(id, _)| *id).collect();
-        if is_held {
-            self.erase_entries(now, &expired, effects);
-        } else {
-            self.erase_unsent_entries(now, &expired, effects);
-        }
+        self.end_notifications(now, &expired, NotificationOutcome::Expired, effects);
         self.inbox.next_expiry = self.inbox.waiting.values().filter_map(|entry| entry.expires_at).min();
     }
 
@@ -143,17 +213,5 @@ impl User {
             Some((id, prefix)) if id.starts_with(&prefix) => TargetResources::Device,
             _ => TargetResources::Any,
         }
-    }
-
-    /// Evicts old notifications if the limit is reached. Returns true if one more may wait for a device.
-    fn evict_device_notifications(&mut self, now: Now, effects: &mut Effects) -> bool {
-        let max = self.hosts.limits.offline_messages_max / 2;
-        if self.inbox.device_only().count() < max {
-            return true;
-        }
-        let is_old = |id: &LogId| id_timestamp(*id) + NOTIFICATION_TTL < self.hosts.expiry_time(now.unix);
-        let old: Vec<LogId> = self.inbox.device_only().filter(is_old).collect();
-        self.drop_offline(now, DroppedKind::Notifications, &old, effects);
-        self.inbox.device_only().count() < max
     }
 }

@@ -5,6 +5,7 @@ use crate::user::{AccountFact, User};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::delivery::SettledEntry;
+use stentor_entity_core::node_model::notification::NotificationOutcome;
 
 impl User {
     /// Removes entries from the log, and from all that still waits for the account's clients. A sent message that is
@@ -27,6 +28,7 @@ impl User {
         for id in ids.iter().copied() {
             self.emit(now, AccountFact::Erased(id), effects);
             if self.inbox.waiting.contains_key(&id) {
+                self.inbox.decide_outcome(id, NotificationOutcome::Withdrawn);
                 self.mark_delivered(id);
                 let removed = self.inbox.remove_delivered(&[id]).into_iter();
                 self.settled.extend(removed.map(|settled| SettledEntry { is_archived: false, ..settled }));

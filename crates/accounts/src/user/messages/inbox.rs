@@ -4,9 +4,10 @@ use super::absence::AbsenceWatch;
 use super::drop_notices::DroppedKind;
 use super::durable::is_ordinary_notification;
 use super::inbox_kind::InboxEntryKind;
+use super::outcomes::OutcomeTracker;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
-use crate::user::User;
+use crate::user::{User, named_author};
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
@@ -19,11 +20,14 @@ use stentor_engine::{
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::{DedupKey, SettledEntry};
+use stentor_entity_core::node_model::gap;
+use stentor_entity_core::node_model::notification::{NotificationOutcome, NotificationSubject};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::NotificationMetadata;
+use stentor_entity_core::state::lazy_box::LazyBox;
 use stentor_entity_core::state::stored;
 use stentor_entity_core::webhooks::WebhookEventKind;
-use stentor_xmpp::{Jid, Stanza, StanzaKind};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaKind};
 
 /// The maximum number of entries that one client has, and that stay in the log for the account's other clients. When
 /// there are more, the oldest are removed, and the streams of clients that would miss them end. Entries that are in
@@ -42,18 +46,20 @@ pub(crate) struct Inbox {
     unrecorded: usize,
     /// The newest entry that was settled since the user was loaded.
     newest_settled: LogId,
-    /// The number of notices of dropped messages that no client has.
-    notices: u32,
     /// True if the record exists.
     is_recorded: bool,
     /// True if a [backend](super::backend) has acted for the account since its last client.
     pub(crate) has_backend: bool,
-    /// Bytes of the entries that no client has.
-    bytes: usize,
-    /// The part of those entries that are PubSub notifications.
+    /// The entries that no client has, by their share of the limits. Notices of dropped messages are in none.
+    messages: InboxUsage,
     notifications: InboxUsage,
+    held_back: InboxUsage,
     /// No entry expires before this time, in milliseconds since 1970 UTC.
     pub(super) next_expiry: Option<NonZeroU64>,
+    /// The notifications whose outcomes a webhook gets.
+    pub(crate) outcomes: LazyBox<OutcomeTracker>,
+    /// The last notification that was stored.
+    pub(crate) newest_notification: LogId,
     /// The last private message from a room.
     pub(super) last_muc_private: Option<Box<MucPrivateMessage>>,
     /// The watch for messages that no client acknowledges.
@@ -72,6 +78,16 @@ impl InboxUsage {
     pub(super) fn has_capacity(self, size: usize, count_max: usize, bytes_max: usize) -> bool {
         self.count < count_max && self.bytes + size <= bytes_max
     }
+
+    fn add(&mut self, bytes: usize) {
+        self.count += 1;
+        self.bytes += bytes;
+    }
+
+    fn remove(&mut self, bytes: usize) {
+        self.count -= 1;
+        self.bytes -= bytes;
+    }
 }
 
 #[derive(Debug)]
@@ -88,10 +104,22 @@ pub(crate) struct InboxEntry {
     /// True if the entry waited only for streams without a connection, and so is offered to other clients.
     pub(super) is_shared: bool,
     pub(super) kind: InboxEntryKind,
+    /// `None` for an error, to which no block applies.
+    sender: Option<Jid>,
+    /// The people for whom a room has sent it: the one that it names, and the one that the room knows.
+    authors: Box<[Jid]>,
+    /// True if one of its [senders](Self::senders) is blocked. Then no client gets it ([`super::held_back`]).
+    pub(super) is_blocked: bool,
     /// True if the entry stays in the log after it is settled.
     pub(super) is_archived: bool,
     /// For a notification: when its item expires, in milliseconds since 1970 UTC.
     pub(super) expires_at: Option<NonZeroU64>,
+    /// For a notification, and for the notice of one node's gap.
+    pub(super) subject: Option<Box<NotificationSubject>>,
+    /// True for a notification that wakes its subscriber.
+    pub(super) wakes: bool,
+    /// True if its subject is a node of another server or of a component.
+    pub(super) is_of_remote_node: bool,
     /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
     has_watch: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
@@ -101,9 +129,24 @@ pub(crate) struct InboxEntry {
 }
 
 impl InboxEntry {
-    /// True if no client has the message, and none may still acknowledge it.
+    /// True if the message waits for a client, and none may still acknowledge it.
     pub(super) fn is_free(&self) -> bool {
-        self.holders == 0 && !self.is_delivered
+        self.holders == 0 && self.is_pending()
+    }
+
+    /// True if no client has the message, and no block keeps it from them.
+    pub(super) fn is_pending(&self) -> bool {
+        !self.is_delivered && !self.is_blocked
+    }
+
+    /// True if no client has the message, and it waits for the end of a block.
+    pub(crate) fn is_held_back(&self) -> bool {
+        !self.is_delivered && self.is_blocked
+    }
+
+    /// The addresses whose block holds the message back.
+    pub(super) fn senders(&self) -> impl Iterator<Item = &Jid> {
+        self.sender.iter().chain(self.authors.iter())
     }
 
     /// True if no client has the message, and a webhook may still get an event for that.
@@ -149,10 +192,24 @@ impl Inbox {
         let is_archived = entry.is_archived;
         let original_key = entry.original_key;
         let kind = InboxEntryKind::of(&entry.stanza, hosts);
-        let bytes = if kind.is_drop_notice() { 0 } else { bytes };
-        self.notices += u32::from(kind.is_drop_notice());
+        let sender = if kind.is_error() { None } else { entry.stanza.from().cloned() };
+        let named = if kind.is_error() { None } else { named_author(&entry.stanza) };
+        let authors = named.into_iter().chain(entry.relayed_author.as_ref().map(BareJid::to_jid)).collect();
         let metadata = NotificationMetadata::from_stanza(&entry.stanza);
-        let expires_at = metadata.and_then(|metadata| NonZeroU64::new(metadata.expires_at?));
+        let expires_at = metadata.as_ref().and_then(|metadata| NonZeroU64::new(metadata.expires_at?));
+        let subject = match kind {
+            InboxEntryKind::Notification => NotificationSubject::of(&entry.stanza),
+            InboxEntryKind::DropNotice(DroppedKind::Notifications) => gap::reported(&entry.stanza),
+            _ => None,
+        };
+        if kind == InboxEntryKind::Notification {
+            self.newest_notification = id;
+        }
+        if let Some(subject) = &subject
+            && metadata.as_ref().is_some_and(|metadata| metadata.reports_outcome)
+        {
+            self.outcomes.add(id, subject.clone(), expires_at.is_some());
+        }
         let inbox_entry = InboxEntry {
             bytes,
             holders: 0,
@@ -161,20 +218,50 @@ impl Inbox {
             is_device_only: targets == TargetResources::Device,
             is_shared: false,
             kind,
+            sender,
+            authors,
+            is_blocked: false,
             is_archived,
             expires_at,
+            is_of_remote_node: subject.as_ref().is_some_and(|subject| subject.is_remote(hosts)),
+            subject: subject.map(Box::new),
+            wakes: metadata.is_some_and(|metadata| metadata.wakes),
             has_watch: entry.is_watched,
             stream_position,
             original_key,
         };
         self.waiting.insert(id, inbox_entry);
-        self.bytes += bytes;
-        if kind == InboxEntryKind::Notification {
-            self.notifications.count += 1;
-            self.notifications.bytes += bytes;
+        if let Some(usage) = self.usage_mut(kind, false) {
+            usage.add(bytes);
         }
         self.next_expiry = self.next_expiry.into_iter().chain(expires_at).min();
         self.absence.is_watching |= entry.is_watched;
+    }
+
+    /// The share of the limits that an entry takes until a client has it.
+    fn usage_mut(&mut self, kind: InboxEntryKind, is_blocked: bool) -> Option<&mut InboxUsage> {
+        match kind {
+            InboxEntryKind::DropNotice(_) => None,
+            _ if is_blocked => Some(&mut self.held_back),
+            InboxEntryKind::Notification => Some(&mut self.notifications),
+            _ => Some(&mut self.messages),
+        }
+    }
+
+    /// Sets whether a block applies to an entry.
+    pub(super) fn set_blocked(&mut self, id: LogId, is_blocked: bool) {
+        let Some(entry) = self.waiting.get_mut(&id) else { return };
+        let was_blocked = std::mem::replace(&mut entry.is_blocked, is_blocked);
+        let InboxEntry { kind, bytes, is_delivered, .. } = *entry;
+        if is_delivered {
+            return;
+        }
+        if let Some(usage) = self.usage_mut(kind, was_blocked) {
+            usage.remove(bytes);
+        }
+        if let Some(usage) = self.usage_mut(kind, is_blocked) {
+            usage.add(bytes);
+        }
     }
 
     /// Stops watching an entry whose event has been emitted.
@@ -193,7 +280,12 @@ impl Inbox {
             // The start alone, since a range panics if it ends before it begins.
             let ids: Vec<LogId> =
                 self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
-            dedup_keys.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
+            for id in ids {
+                if self.outcomes.contains(id) {
+                    self.outcomes.forget(id);
+                }
+                dedup_keys.extend(self.mark_delivered(id));
+            }
         }
         self.unrecorded = 0;
         self.is_recorded = true;
@@ -222,27 +314,25 @@ impl Inbox {
         (!runs.is_empty()).then(|| serde_json::json!(StoredDeliveredRanges { v: 1, runs }).to_string())
     }
 
-    /// The number of messages that no client has, without notices of dropped messages.
+    /// The number of messages that no client has, without those held back and notices of dropped messages.
     pub(crate) fn len(&self) -> usize {
-        self.waiting.len() - self.delivered - self.notices as usize
+        self.messages.count + self.notifications.count
     }
 
     /// The entries that count against a message. Notifications do not, so they keep none out, and none of them has to
     /// be evicted for one.
     pub(super) fn message_usage(&self) -> InboxUsage {
-        InboxUsage {
-            count: self.len() - self.notifications.count,
-            bytes: self.bytes - self.notifications.bytes,
-        }
+        self.messages
     }
 
-    /// The entries that count against this stanza. Against a notification, all do.
+    /// The entries that wait for the end of a block. They count against no other message.
+    pub(super) fn held_back_usage(&self) -> InboxUsage {
+        self.held_back
+    }
+
+    /// The entries that count against this stanza.
     pub(super) fn usage_for(&self, stanza: &Stanza) -> InboxUsage {
-        if is_ordinary_notification(stanza) {
-            InboxUsage { count: self.len(), bytes: self.bytes }
-        } else {
-            self.message_usage()
-        }
+        if is_ordinary_notification(stanza) { self.notifications } else { self.messages }
     }
 
     /// True if a notice of this kind waits for a client.
@@ -257,12 +347,6 @@ impl Inbox {
         self.waiting.iter().filter(|(_, waiting)| !waiting.is_delivered).map(|(id, _)| *id)
     }
 
-    /// The messages that no client has, and that only one device may get.
-    pub(crate) fn device_only(&self) -> impl Iterator<Item = LogId> {
-        let is_match = |inbox_entry: &InboxEntry| inbox_entry.is_device_only && inbox_entry.is_free();
-        self.waiting.iter().filter(move |(_, inbox_entry)| is_match(inbox_entry)).map(|(id, _)| *id)
-    }
-
     /// `None` if an entry waits for no client. Otherwise true if a client was sent it, and may still acknowledge it.
     pub(crate) fn is_held(&self, id: LogId) -> Option<bool> {
         self.waiting.get(&id).filter(|waiting| !waiting.is_delivered).map(|waiting| waiting.holders > 0)
@@ -271,6 +355,7 @@ impl Inbox {
     /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the
     /// log.
     pub(crate) fn forget(&mut self, id: LogId) {
+        self.decide_outcome(id, NotificationOutcome::Dropped);
         self.mark_delivered(id);
         if self.waiting.remove(&id).is_some() {
             self.delivered -= 1;
@@ -282,22 +367,27 @@ impl Inbox {
         self.waiting.iter().filter(|(_, waiting)| waiting.is_delivered).map(|(id, _)| *id)
     }
 
+    /// Decides the outcome of an entry, if it has to have one. Call it before an entry that no client has got is marked
+    /// as delivered.
+    pub(crate) fn decide_outcome(&mut self, id: LogId, outcome: NotificationOutcome) {
+        if self.outcomes.contains(id) {
+            self.outcomes.decide(id, outcome);
+        }
+    }
+
     /// Records that a client has this entry. It only stays for other clients that need it. If it is an error, returns
     /// the dedup key of the message that caused it.
     pub(crate) fn mark_delivered(&mut self, id: LogId) -> Option<DedupKey> {
-        if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
-            waiting.is_delivered = true;
-            self.bytes -= waiting.bytes;
-            if waiting.kind == InboxEntryKind::Notification {
-                self.notifications.count -= 1;
-                self.notifications.bytes -= waiting.bytes;
-            }
-            self.notices -= u32::from(waiting.kind.is_drop_notice());
-            self.delivered += 1;
-            self.unrecorded += 1;
-            return waiting.original_key;
+        let waiting = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered)?;
+        waiting.is_delivered = true;
+        let InboxEntry { kind, bytes, is_blocked, original_key, .. } = *waiting;
+        if let Some(usage) = self.usage_mut(kind, is_blocked) {
+            usage.remove(bytes);
         }
-        None
+        self.delivered += 1;
+        self.unrecorded += 1;
+        self.decide_outcome(id, NotificationOutcome::Delivered);
+        original_key
     }
 
     /// Removes entries of a range that a client has and no other needs. Some resources still have to read what
@@ -433,6 +523,7 @@ impl User {
         let id = self.delivery.next_id(entry.at);
         let append = entry.to_append(id);
         self.inbox.recover(id, entry, append.value.len(), &self.hosts);
+        self.apply_blocks_to(id);
         effects.append(append);
         id
     }

@@ -48,10 +48,6 @@ impl InboxEntryKind {
         matches!(self, Self::Error { .. })
     }
 
-    pub(super) fn is_drop_notice(self) -> bool {
-        matches!(self, Self::DropNotice(_))
-    }
-
     /// True for an error or a notice of a host, a room or a node, except a notice of dropped messages.
     pub(super) fn is_from_server(self) -> bool {
         matches!(self, Self::Error { is_from_server: true } | Self::StateNotice | Self::ServerNotice)

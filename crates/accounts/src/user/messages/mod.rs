@@ -8,10 +8,14 @@ mod delivery;
 mod drop_notices;
 mod durable;
 mod erasure;
+mod held_back;
 mod inbox;
 mod inbox_kind;
 mod last_items;
+mod notification_quota;
+mod outcomes;
 mod overflow;
+mod relayed_authors;
 mod rfc_6121_delivery;
 mod sending;
 mod settle;
@@ -25,8 +29,10 @@ mod xep_0441_preferences;
 pub(crate) use backend::BACKEND_RECORD;
 pub(crate) use carbon_delivery::MissedCarbons;
 pub(crate) use deletion::DeletedRange;
+pub(crate) use durable::is_ordinary_notification;
 pub(crate) use inbox::{DELIVERED_RECORD, Inbox};
 pub(crate) use last_items::LatestNotifications;
+pub(crate) use outcomes::SENT_NOTIFICATIONS_RECORD;
 pub(crate) use overflow::is_marker;
 pub(crate) use rfc_6121_delivery::{
     AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery, must_store,

@@ -3,7 +3,7 @@
 //! message, also those that the archive has. These stay there, and are no longer sent at the next login.
 //! If nothing can be evicted, the new message is refused (XEP-0160 3).
 //! The user gets a [notice](super::drop_notices) of what was evicted. An account that a
-//! [backend](super::backend) serves has its own rules.
+//! [backend](super::backend) serves has its own rules, and so have [notifications](super::notification_quota).
 
 use super::DeliveryDecision;
 use super::drop_notices::{DroppedKind, is_state_notice};
@@ -139,7 +139,7 @@ impl User {
                 if (messages, bytes) == (0, 0) {
                     break;
                 }
-                if !entry.is_delivered && !entry.is_device_only && is_selected(entry) {
+                if entry.is_pending() && entry.kind != InboxEntryKind::Notification && is_selected(entry) {
                     messages = messages.saturating_sub(1);
                     bytes = bytes.saturating_sub(entry.bytes);
                     ids.push(*id);

@@ -43,6 +43,7 @@ impl User {
             if let Some(error) = self.check_guards(StanzaDirection::Sent, &stanza) {
                 return Err(error);
             }
+            self.filter_muted(&mut stanza)?;
         }
         strip_forged(&mut stanza, &self.hosts);
         let is_reliable = self.should_store(&stanza) || self.is_stored_groupchat(&stanza, origin);

@@ -80,7 +80,11 @@ impl User {
         // recipients still recognise them, and not at the next login.
         let is_quiet =
             self.delivery.is_idle() && self.delivery.settled_count() == 0 && !self.inbox.absence.is_watching;
-        if self.resources.is_empty() && self.account.is_some() && is_quiet {
+        if self.resources.is_empty()
+            && self.account.is_some()
+            && is_quiet
+            && !self.inbox.outcomes.is_watching()
+        {
             self.delivery.record_idle(true, effects);
         }
     }

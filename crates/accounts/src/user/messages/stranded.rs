@@ -19,7 +19,7 @@ pub(crate) enum StrandedScope {
 }
 
 /// The log entries that a resource was sent and has not acknowledged.
-fn held_by(resource: &Resource) -> impl Iterator<Item = LogId> {
+pub(super) fn held_by(resource: &Resource) -> impl Iterator<Item = LogId> {
     let queue = resource.management.iter().flat_map(|management| management.queue.iter());
     queue.filter_map(|pending| pending.source.pending_entry())
 }
@@ -66,8 +66,7 @@ impl User {
     pub(crate) fn offer_undelivered(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let waiting = self.inbox.waiting.iter().filter(|(_, entry)| {
-            !entry.is_delivered
-                && entry.addressed_resource.as_deref().is_none_or(|name| name == resource.name())
+            !entry.is_delivered && (entry.addressed_resource.is_none() || entry.is_addressed_to(resource))
         });
         let mut offered: BTreeSet<LogId> = waiting.map(|(id, _)| *id).collect();
         for id in held_by(resource).chain(resource.unread.iter().copied()) {

@@ -222,7 +222,8 @@ impl User {
             effects,
         );
         self.expiry = expiry;
-        if !removed.is_empty() {
+        if let Some(last) = removed.iter().max() {
+            self.emit(now, AccountFact::Truncated(*last), effects);
             self.emit(now, AccountFact::Pruned, effects);
         }
     }
@@ -232,7 +233,8 @@ impl User {
         let is_delivered = |id: &LogId| self.inbox.is_held(*id).is_none() && !self.delivery.is_unsettled(*id);
         let delivered: BTreeSet<LogId> = ids.iter().copied().filter(is_delivered).collect();
         self.erase_entries(now, &delivered, effects);
-        if !delivered.is_empty() {
+        if let Some(last) = delivered.last() {
+            self.emit(now, AccountFact::Truncated(*last), effects);
             self.emit(now, AccountFact::Pruned, effects);
         }
     }

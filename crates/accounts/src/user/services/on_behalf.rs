@@ -25,9 +25,9 @@ impl User {
         request.set_from(Some(self.jid.to_jid()));
         request.set_to(Some(to.clone()));
         let is_own = to.as_str() == self.jid.as_str();
-        // A disabled account's data can still be changed, but it sends nothing.
+        // The data of a disabled or muted account can still be changed.
         let is_sending = !is_own && self.jid.local().is_some() && !self.is_node_management(&request);
-        let refusal = if is_sending { self.check_may_send().err() } else { None };
+        let refusal = if is_sending { self.check_may_send(&mut request).err() } else { None };
         let refusal = refusal.or(protocol::strip(&mut request).err().map(Into::into));
         let refusal = match (
             refusal.or_else(|| self.check_guards(StanzaDirection::Sent, &request)),
@@ -60,10 +60,10 @@ impl User {
     /// Forwards a component's request to the entity that would handle it for a client. The request has its addresses.
     pub(crate) fn send_component_request(
         &self,
-        request: Stanza,
+        mut request: Stanza,
         effects: &mut Effects,
     ) -> Result<(), StanzaError> {
-        self.check_may_send()?;
+        self.check_may_send(&mut request)?;
         if let Some(error) = self.check_guards(StanzaDirection::Sent, &request) {
             return Err(error);
         }
@@ -73,10 +73,11 @@ impl User {
         Ok(())
     }
 
-    /// Fails if the account is disabled or removed, or if its domain is closed.
-    fn check_may_send(&self) -> Result<(), StanzaError> {
+    /// Fails if the account is disabled or removed, or if its domain is closed. Applies its mute to the request.
+    fn check_may_send(&self, request: &mut Stanza) -> Result<(), StanzaError> {
         let active = self.status().check_active();
-        active.map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))
+        active.map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))?;
+        self.filter_muted(request)
     }
 
     /// True if a request to a PubSub service of this server only reads, or creates or deletes a node or a subscription.

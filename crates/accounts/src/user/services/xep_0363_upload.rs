@@ -1,6 +1,6 @@
 //! XEP-0363 HTTP File Upload, version 1.2.0: the upload service of a host, and the slots that it gives to the host's
-//! accounts. The HTTP server has the files. Purposes (5) make no difference: every file is stored like one in a
-//! message.
+//! accounts. The HTTP server has the files. Purposes (5) are optional, and none is announced: every file is stored
+//! like one in a message.
 
 use super::xep_0030_disco::no_items;
 use crate::user::User;
@@ -18,7 +18,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
         (IqTarget::Uploads, ns::DISCO_ITEMS, no_items),
         (IqTarget::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
     ],
-    ..ProtocolFeature::named("XEP-0363", "HTTP File Upload", "1.2.0")
+    ..ProtocolFeature::named("XEP-0363", "HTTP File Upload (without the optional upload purposes)", "1.2.0")
 };
 
 /// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,

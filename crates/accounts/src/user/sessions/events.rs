@@ -144,6 +144,7 @@ impl User {
         self.settle_sources(settled);
         self.confirm_read(index);
         self.unshare(index);
+        self.withdraw_blocked_entries(index, effects);
         let delivered = self.delivered_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(management) = &resource.management else { return };
@@ -398,6 +399,7 @@ impl User {
         self.flush_room_messages(now, index, effects);
         self.on_unavailable(now, index, None, effects);
         let resource = self.resources.swap_remove(index);
+        self.emit(now, AccountFact::ResourceEnded, effects);
         if resource.session.is_some() || error.is_some() {
             self.emit(now, AccountFact::ClientEnded(resource.name()), effects);
         }

@@ -246,6 +246,11 @@ impl Resource {
         self.jid.resource()
     }
 
+    /// True if `name` is its resourcepart or its tag. Several resources can share a tag.
+    pub(crate) fn has_device_name(&self, name: &str) -> bool {
+        stentor_xmpp::has_device_name(self.name(), name)
+    }
+
     /// Priority of its presence if it is available.
     pub(crate) fn priority(&self) -> Option<i8> {
         self.presence.as_ref().map(|available| available.priority)

@@ -37,6 +37,9 @@ struct SuspendedStream {
     /// See [`Resource::unread`]. From format level 6 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unread: Vec<u64>,
+    /// The clients of contacts on other servers that it shows as available.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    remote_clients: Vec<String>,
 }
 
 impl User {
@@ -47,11 +50,13 @@ impl User {
         }
         for index in 0..self.resources.len() {
             self.persist_handled(now, index, effects);
-            let Some((stream, record)) =
+            let Some((stream, mut record)) =
                 self.resources.get(index).and_then(|resource| suspended(now, resource))
             else {
                 continue;
             };
+            record.remote_clients =
+                self.all_listeners().remote_clients().into_iter().map(Jid::to_string).collect();
             effects.put(SUSPENDED, stream.to_string(), stored::encode(&record));
         }
     }
@@ -116,6 +121,9 @@ impl User {
             self.restore_received(index, LogId(id));
         }
         self.restore_remote_occupants(now, true, effects);
+        let remote_clients: Vec<Jid> =
+            suspended.remote_clients.iter().filter_map(|client| Jid::parse(client).ok()).collect();
+        self.resync_after_restart(now, &remote_clients, effects);
         self.await_resumption(now, index, suspended.at, effects);
     }
 }
@@ -145,6 +153,7 @@ fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream
         acknowledged: queue.acknowledged().0,
         unacknowledged: copies.map(|copy| (text(&copy.stanza), copy.entry.map(|id| id.0))).collect(),
         unread: resource.unread.iter().map(|id| id.0).collect(),
+        remote_clients: Vec::new(),
     };
     Some((stream, suspended))
 }

@@ -234,10 +234,8 @@ impl Operation for RevokeToken {
         let found = context.token_with_id(&self.id()).await?;
         match found.filter(|token| caller.has_rights(token.role, token.domain.as_deref())) {
             Some(token) if context.revoke_token(&token).await? => Done::OK,
-            _ => Err(ControlError::not_found(format!(
-                "there is no token {}; `stentor token list` shows the ids",
-                self.id()
-            ))),
+            _ => Err(ControlError::not_found(format!("there is no token {}", self.id()))
+                .with_hint("`stentor token list` shows the ids")),
         }
     }
 

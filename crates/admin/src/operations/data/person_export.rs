@@ -1,35 +1,65 @@
-//! The data of one person: the account, and what the person has written in rooms and nodes. `stentor export JID` and
-//! `user.export` both read it here, a page at a time.
+//! The data of one person: the account, what the person has written in rooms and nodes, and the details
+//! (`person_details.rs`). `stentor export JID`, `user.export` and the pages' downloads all read it here, a page at a time.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use stentor_engine::{EntityKey, QueryResult};
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::mutes::OMITTED_MUTES;
 use stentor_entity_core::node_model::address::node_name;
 use stentor_entity_core::transfer::stanza_text;
 use stentor_entity_core::{ArchiveIds, protocol};
+use stentor_import::FILES;
 use stentor_transfer::{ExportCursor, ExportPage, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xmpp::BareJid;
 
+use super::person_details::{DetailsPage, ExportedFile};
 use super::transfer_export;
 use crate::inputs::AccountJid;
 use crate::item_pages::ItemPages;
+use crate::limits::EXPORTED_NAME_BYTES_MAX;
 use crate::operations::shared::authored_messages::{message_page, written_in};
+use crate::operations::shared::imported_people::Predecessors;
 use crate::operations::shared::invited_people;
 use crate::{AdminContext, Caller, CallerIdentity, ControlError, OperationResult};
+
+/// The name of the file with the document of XEP-0227.
+pub const DOCUMENT_FILE: &str = "export.xml";
+/// The name of the file with [`PersonExport::details`].
+pub const DETAILS_FILE: &str = "details.json";
+/// The data that no export of a person has.
+pub const NOT_IN_PERSON_EXPORT: &str = "login tokens, invitations, last logouts, unread counts, data of scripts, entries of \
+                                        the audit log, or a domain's welcome message, bans and defaults for rooms";
+
+/// The path of an uploaded file in a person's export. It ends with the file's name, so that a click opens it.
+pub fn file_path(id: &str, name: Option<&str>) -> String {
+    let is_safe = |character: char| character.is_alphanumeric() || "-_. ".contains(character);
+    let name = name.unwrap_or_default().replace(|character| !is_safe(character), "_");
+    // A long name keeps its end, which has the type. Windows allows no final dot or space.
+    let start = name.ceil_char_boundary(name.len().saturating_sub(EXPORTED_NAME_BYTES_MAX));
+    match name.get(start..).unwrap_or_default().trim_end_matches(['.', ' ']) {
+        "" => format!("{FILES}/{id}"),
+        name => format!("{FILES}/{id}-{name}"),
+    }
+}
 
 /// The pages of a person's export that are still to be read. It makes the requests, and its user sends them.
 #[derive(Debug)]
 pub struct PersonExport {
     person: BareJid,
-    /// The last one is next.
+    /// The last one is next. The person's host stands for the details.
     remaining: Vec<(TransferOwner, ExportCursor)>,
+    details: Map<String, Value>,
 }
 
 impl PersonExport {
     /// The export before its first page.
     pub fn new(person: &BareJid) -> Self {
         let account = TransferOwner::Account(person.to_string());
-        Self { person: person.clone(), remaining: vec![(account, ExportCursor::default())] }
+        Self {
+            person: person.clone(),
+            remaining: vec![(account, ExportCursor::default())],
+            details: Map::new(),
+        }
     }
 
     /// The request for the next page. `None` at the end.
@@ -47,11 +77,37 @@ impl PersonExport {
     /// # Errors
     /// The output is not such a page.
     pub fn advance(&mut self, output: Value) -> OperationResult<(TransferOwner, ExportPage)> {
-        let mut page: ExportPage = serde_json::from_value(output).map_err(ControlError::unexpected)?;
         let (owner, _) = self.remaining.pop().ok_or_else(ControlError::failed)?;
+        let mut page = match owner {
+            TransferOwner::Host(_) => self.add_details(output)?,
+            _ => serde_json::from_value(output).map_err(ControlError::unexpected)?,
+        };
         self.remaining.extend(page.written_in.drain(..).map(|owner| (owner, ExportCursor::default())));
         self.remaining.extend(page.next.take().map(|next| (owner.clone(), next)));
         Ok((owner, page))
+    }
+
+    /// Keeps a page of the details. Returns a page without records that has the next position.
+    fn add_details(&mut self, output: Value) -> OperationResult<ExportPage> {
+        let DetailsPage { section, entries, next } =
+            serde_json::from_value(output).map_err(ControlError::unexpected)?;
+        if let Value::Array(known) = self.details.entry(section).or_insert_with(|| json!([])) {
+            known.extend(entries);
+        }
+        Ok(ExportPage { next, ..ExportPage::default() })
+    }
+
+    /// The person's groups, contacts, rooms, nodes, roles, devices, reports and files, after the last page.
+    pub fn details(&self) -> Value {
+        self.details.clone().into()
+    }
+
+    /// The files in the details.
+    pub(super) fn files(&self) -> Vec<ExportedFile> {
+        self.details
+            .get("files")
+            .and_then(|files| serde_json::from_value(files.clone()).ok())
+            .unwrap_or_default()
     }
 }
 
@@ -74,14 +130,16 @@ pub(super) async fn read_page(
         if page.next.is_none() {
             let entities = written_in(context, caller, scope(context, caller)?.as_deref(), person).await?;
             page.written_in = entities.iter().map(transfer_owner).collect();
+            page.written_in.push(TransferOwner::Host(person.domain().to_owned()));
         }
+        // The details have these.
+        page.omitted.retain(|kind| kind != "admin roles" && kind != OMITTED_MUTES);
         return Ok(page);
     }
-    // What was written up to then is from an earlier account with the name.
-    let predecessor = context.administration.removed_until(person.clone()).await;
+    let predecessors = Predecessors::read(context, person, owner).await?;
     match owner {
-        EntityKey::Node(_) => node_items(context, owner, person, predecessor, &cursor).await,
-        _ => room_messages(context, owner, person, predecessor, &cursor).await,
+        EntityKey::Node(_) => node_items(context, owner, person, &predecessors, &cursor).await,
+        _ => room_messages(context, owner, person, &predecessors, &cursor).await,
     }
 }
 
@@ -99,7 +157,7 @@ async fn room_messages(
     context: &AdminContext,
     room: &EntityKey,
     person: &BareJid,
-    predecessor: Option<u64>,
+    predecessors: &Predecessors,
     cursor: &ExportCursor,
 ) -> OperationResult<ExportPage> {
     let (messages, next) = message_page(context, room, person, cursor).await?;
@@ -110,10 +168,11 @@ async fn room_messages(
     let results = context.read_with_retry(room, vec![ArchiveIds::query(room)]).await?;
     let [QueryResult::Record(key)] = &results[..] else { return Err(ControlError::failed()) };
     let ids = ArchiveIds::from_record(key.as_ref());
-    for (row, LogEntry { at, is_archived, mut stanza, .. }) in messages {
-        if Some(at) <= predecessor {
+    for (row, entry) in messages {
+        if predecessors.has_message(&entry) {
             continue;
         }
+        let LogEntry { at, is_archived, mut stanza, .. } = entry;
         // This fails only for a request.
         let _ = protocol::strip(&mut stanza);
         let id = Some(ids.id_for(&row));
@@ -128,16 +187,35 @@ async fn node_items(
     context: &AdminContext,
     node: &EntityKey,
     person: &BareJid,
-    predecessor: Option<u64>,
+    predecessors: &Predecessors,
     cursor: &ExportCursor,
 ) -> OperationResult<ExportPage> {
     let mut pages = ItemPages::new(context, node).starting_at(cursor.after.as_deref());
     let mut page = ExportPage::default();
     for (id, item) in pages.next_page().await?.unwrap_or_default() {
-        if item.by.as_deref() == Some(person.as_str()) && Some(item.at) > predecessor {
+        if item.by.as_deref() == Some(person.as_str()) && !predecessors.has_time(item.at) {
             page.pieces.push(item.export(String::new(), id));
         }
     }
     page.next = pages.position().map(|after| ExportCursor { stage: 0, after: Some(after.to_owned()) });
     Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_path_stays_in_its_folder_and_keeps_the_type() {
+        let long = format!("{}.jpg", "é".repeat(300));
+        for (name, expected) in [
+            (None, "files/id".to_owned()),
+            (Some("Zeugnis 6ä.pdf"), "files/id-Zeugnis 6ä.pdf".to_owned()),
+            (Some("../..\\a:b\n"), "files/id-.._.._a_b_".to_owned()),
+            (Some(".."), "files/id".to_owned()),
+            (Some(&*long), format!("files/id-{}.jpg", "é".repeat(48))),
+        ] {
+            assert_eq!(file_path("id", name), expected);
+        }
+    }
 }

@@ -183,10 +183,7 @@ impl Operation for StoreImportBatch {
         let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
         let request = request.ok_or_else(|| ControlError::bad_request("the batch is not valid JSON"))?;
         if let EntityKey::Room(address) | EntityKey::Node(address) = &key {
-            let with_address = |author| (author, [address.to_string()].into());
-            context
-                .add_authorship(stored::authors_in(&request).into_iter().map(with_address).collect())
-                .await?;
+            context.add_imported_authors(address, stored::authors_in(&request, address)).await?;
         }
         let reply = context.administration.request(key, request).await;
         reply

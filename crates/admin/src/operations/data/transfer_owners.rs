@@ -25,10 +25,8 @@ pub(super) fn entity(context: &AdminContext, owner: &TransferOwner) -> Operation
     };
     match context.hosts().domains.with_role(key.jid().domain(), role) {
         Some(_) => Ok(key),
-        None => Err(ControlError::not_found(format!(
-            "{} is not served here; `stentor domain list` shows the domains",
-            key.jid().domain()
-        ))),
+        None => Err(ControlError::not_found(format!("{} is not served here", key.jid().domain()))
+            .with_hint("`stentor domain list` shows the domains")),
     }
 }
 

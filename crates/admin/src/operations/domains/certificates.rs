@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::certificates::CertificateEntry;
 use crate::cli::{CliError, CliSession, table};
-use crate::inputs::TextFile;
+use crate::inputs::InputFile;
 use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
@@ -39,9 +39,9 @@ pub struct AddCertificate {
     /// of their own
     pub domain: String,
     /// PEM file with the certificate and its intermediate certificates
-    pub certificate: TextFile,
+    pub certificate: InputFile,
     /// PEM file with the private key
-    pub key: TextFile,
+    pub key: InputFile,
 }
 
 impl Operation for AddCertificate {
@@ -57,9 +57,9 @@ impl Operation for AddCertificate {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
-        let chain = self.certificate.text.as_bytes();
-        let key = self.key.text.as_bytes();
-        Ok(CertificateChangeReport { warnings: context.keystore.add(&self.domain, chain, key).await? })
+        let chain = self.certificate.decoded()?;
+        let key = self.key.decoded()?;
+        Ok(CertificateChangeReport { warnings: context.keystore.add(&self.domain, &chain, &key).await? })
     }
 
     fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {

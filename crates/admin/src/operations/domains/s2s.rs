@@ -14,12 +14,12 @@ use stentor_net::federation::{FederationManager, S2sConnectionInfo, S2sProbeResu
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use crate::cli::{CliError, CliSession, duration, table};
+use crate::cli::{duration, table};
 use crate::inputs::DomainInput;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, PEER_CONNECT_POLL_INTERVAL, PEER_CONNECT_TIMEOUT};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// List the connections with other servers (in a cluster, those of this cluster member)
@@ -161,8 +161,8 @@ impl Operation for CheckRemoteDomain {
         report.tried.iter().map(tried).chain(proof).collect()
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        require_reachable(&self.domain, cli_session.call_and_print(&self)?.failure)
+    fn failure(&self, report: &ReachabilityReport) -> Option<ControlError> {
+        Some(unreachable_error(&self.domain, report.failure.as_deref()?))
     }
 }
 
@@ -189,15 +189,11 @@ fn tried(server: &ConnectAttemptEntry) -> String {
     format!("{host}:{port}, {tls}: {}", failure.as_deref().unwrap_or("reached"))
 }
 
-fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliError> {
-    let refused = |why: String| {
-        let why = without_final_period(why);
-        CliError::new(
-            ControlErrorKind::Refused,
-            format!("{domain} cannot be reached: {why}. See \"Other servers\" in docs/troubleshooting.md"),
-        )
-    };
-    failure.map(refused).map_or(Ok(()), Err)
+fn unreachable_error(domain: &str, why: &str) -> ControlError {
+    let why = without_final_period(why);
+    ControlError::refused(format!(
+        "{domain} cannot be reached: {why}. See \"Other servers\" in docs/troubleshooting.md"
+    ))
 }
 
 /// Show what is queued for another domain, and why
@@ -249,7 +245,7 @@ impl Operation for ConnectToRemoteDomain {
         let connect = remote::ConnectRemote { from: context.first_host().to_string() };
         let mut details = request_peer_details(context, &self.domain, connect).await?;
         let mut waited = Duration::ZERO;
-        while waited < PEER_CONNECT_TIMEOUT && details.links.iter().any(|link| link.state == "connecting") {
+        while waited < PEER_CONNECT_TIMEOUT && details.is_connecting() {
             sleep(PEER_CONNECT_POLL_INTERVAL).await;
             waited += PEER_CONNECT_POLL_INTERVAL;
             details = request_peer_details(context, &self.domain, remote::ListRemoteLinks {}).await?;
@@ -261,11 +257,11 @@ impl Operation for ConnectToRemoteDomain {
         details.format_output(&self.domain)
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        require_reachable(
-            &self.domain,
-            cli_session.call_and_print(&self)?.links.into_iter().find_map(|link| link.why),
-        )
+    fn failure(&self, details: &PeerDetails) -> Option<ControlError> {
+        if let Some(why) = details.links.iter().find_map(|link| link.why.as_deref()) {
+            return Some(unreachable_error(&self.domain, why));
+        }
+        details.is_connecting().then(|| unreachable_error(&self.domain, "it has not responded yet"))
     }
 }
 
@@ -323,6 +319,10 @@ pub struct PeerLinkEntry {
 }
 
 impl PeerDetails {
+    fn is_connecting(&self) -> bool {
+        self.links.iter().any(|link| link.state == "connecting")
+    }
+
     fn format_output(&self, domain: &str) -> Vec<String> {
         let mut lines: Vec<_> = self.links.iter().map(|link| link_line(link, domain)).collect();
         if lines.is_empty() {
@@ -406,12 +406,12 @@ fn link(RemoteLinkInfo { from, state, waiting, seconds, why }: RemoteLinkInfo) -
 
 #[cfg(test)]
 mod tests {
-    use super::require_reachable;
+    use super::unreachable_error;
 
     #[test]
     fn reason_is_followed_by_one_period() {
         for reason in ["it is blocked", "it is blocked."] {
-            let message = require_reachable("example.net", Some(reason.to_owned())).unwrap_err().message;
+            let message = unreachable_error("example.net", reason).message;
             assert!(message.contains(": it is blocked. See "), "{message}");
         }
     }

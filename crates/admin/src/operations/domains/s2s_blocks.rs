@@ -94,12 +94,13 @@ impl Operation for UnblockRemoteDomain {
         if context.set_blocked(&domain, false).await? {
             return Done::OK;
         }
-        Err(ControlError::not_found(match blocked_parent(context, &domain) {
-            Some(parent) => format!(
+        Err(match blocked_parent(context, &domain) {
+            Some(parent) => ControlError::not_found(format!(
                 "{domain} has no block of its own, but the block of {parent} includes it; remove that block"
-            ),
-            None => format!("{domain} is not blocked; `stentor s2s blocked` lists the blocks"),
-        }))
+            )),
+            None => ControlError::not_found(format!("{domain} is not blocked"))
+                .with_hint("`stentor s2s blocked` lists the blocks"),
+        })
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {

@@ -9,13 +9,13 @@ use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementO
 use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until};
 
-use crate::cli::{CliError, CliSession, plural};
+use crate::cli::plural;
 use crate::inputs::{DomainInput, GroupJid};
 use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_INTERVAL, WALK_PAGE_SIZE};
 use crate::walk::{EntityWalk, WalkTarget, record_failure};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// Send an announcement from the server to all accounts, to a group, or only to those who are online
@@ -172,13 +172,9 @@ impl Operation for SendAnnouncement {
         [format!("accounts reached: {}", report.sent)].into_iter().chain(others).collect()
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        match cli_session.call_and_print(&self)?.failed {
-            0 => Ok(()),
-            _ => Err(CliError::new(
-                ControlErrorKind::Fault,
-                "some accounts did not respond: run the command again to reach them",
-            )),
-        }
+    fn failure(&self, report: &AnnouncementReport) -> Option<ControlError> {
+        (report.failed > 0).then(|| {
+            ControlError::internal("some accounts did not respond: run the command again to reach them")
+        })
     }
 }

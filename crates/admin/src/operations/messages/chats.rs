@@ -159,7 +159,7 @@ impl From<ChatStatus> for ChangedChat {
 
 impl Operation for MarkChatRead {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("chat.read", AdminRole::Administer, OperationEffect::Changes);
+        OperationMetadata::new("chat.read", AdminRole::Administer, OperationEffect::Changes).traffic();
     type Output = ChangedChat;
 
     fn target(&self) -> OperationTarget {

@@ -83,6 +83,11 @@ pub(crate) async fn delete_since(
     let found = found.or_else(|error| {
         if matches!(error, UploadAdminError::Disabled) { Ok(Vec::new()) } else { Err(error) }
     })?;
+    if !is_dry_run {
+        for file in &found {
+            context.revocations.record(Revocation::File { name: file.name.clone() });
+        }
+    }
     let meant = found.iter().filter(|file| file.time >= since);
     Ok(meant.fold((0, 0), |(count, bytes), file| (count + 1, bytes + file.bytes)))
 }

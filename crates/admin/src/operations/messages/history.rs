@@ -5,13 +5,17 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::protocol::rooms::{ClearRoomHistory, ClearedBatch};
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
+use stentor_entity_core::room_model::versions::{other_versions, version_queries};
 use stentor_entity_core::{ArchiveIds, ArchivedChat, ArchivedMessage, FullTextFilter};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, ns};
 
 use super::archives::DeletedMessageCount;
+use super::files::{DeleteFile, UploadName};
+use super::linked_files::linked_files;
 use super::rooms::require_room_service;
 use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::{AccountJid, AnyJid, RoomJid};
@@ -20,8 +24,8 @@ use crate::operations::programs::sending::validate_text;
 use crate::operations::shared::archive_entries::MessageEntry;
 use crate::operations::shared::message_lookup::{ArchiveReader, line};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, CursorPage, Done, Operation,
-    OperationEffect, OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, CursorPage, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Find the messages in an account's archive that contain all these words, newest first
@@ -167,6 +171,8 @@ impl Operation for ListRoomMessages {
 }
 
 /// Remove a message from a room's history, and from the clients that show it
+///
+/// The files that it or its corrections link are deleted too, if its author has uploaded them.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetractRoomMessage {
@@ -180,16 +186,67 @@ pub struct RetractRoomMessage {
     pub reason: Option<String>,
 }
 
+/// The result of the removal of a message.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RetractedMessage {
+    /// Always true.
+    pub done: bool,
+    /// The number of files that were deleted with the message. Omitted if there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_files: Option<usize>,
+}
+
+/// A room's message, and then the other versions that the room retracts with it. Empty if there is no such message.
+async fn read_versions(
+    context: &AdminContext,
+    room: &EntityKey,
+    archive_id: &str,
+) -> OperationResult<Vec<LogEntry>> {
+    let row = ArchiveReader::open(context, room.clone()).await?.row(archive_id).await?;
+    let Some(row) = row else { return Ok(Vec::new()) };
+    let Ok(message) = LogEntry::from_row(&row) else { return Ok(Vec::new()) };
+    // The room retracts nothing with a tombstone.
+    if message.stanza.has_child("retracted", ns::RETRACT) {
+        return Ok(Vec::new());
+    }
+    let queries = version_queries(row.id, &message).collect();
+    let around = context.read(room.clone(), queries).await?;
+    let others = other_versions(&message, &around).into_iter().map(|(_, entry)| entry);
+    Ok([message].into_iter().chain(others).collect())
+}
+
+/// Deletes the files that belong to the versions of a room's message, and counts them.
+async fn delete_linked_files(
+    context: &AdminContext,
+    caller: &Caller,
+    versions: &[LogEntry],
+) -> OperationResult<usize> {
+    let Some(EntryDirection::Groupchat(author)) = versions.first().map(|entry| &entry.direction) else {
+        return Ok(0);
+    };
+    let xml: Vec<u8> = versions.iter().flat_map(|entry| entry.stanza.to_bytes()).collect();
+    let files = linked_files(context, caller, author, &String::from_utf8_lossy(&xml)).await?;
+    for file in &files {
+        let delete =
+            DeleteFile { file: UploadName(file.name.clone()), account: Some(AccountJid(author.clone())) };
+        match delete.run(context, caller).await {
+            Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(files.len())
+}
+
 impl Operation for RetractRoomMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.retract", AdminRole::Moderate, OperationEffect::Destroys);
-    type Output = Done;
+    type Output = RetractedMessage;
 
     fn target(&self) -> OperationTarget {
         OperationTarget::room(&self.room).detail(self.id.clone())
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RetractedMessage> {
         require_room_service(context, &self.room)?;
         if let Some(reason) = &self.reason {
             validate_text(reason)?;
@@ -197,22 +254,32 @@ impl Operation for RetractRoomMessage {
         validate_text(&self.id)?;
         let room = EntityKey::Room(self.room.0.clone());
         let archive_id = context.resolve_message_id(&room, self.id.clone()).await?;
+        // Their tombstones have no links.
+        let versions = read_versions(context, &room, &archive_id).await?;
         let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &archive_id);
         let mut moderate = moderate.open("retract", ns::RETRACT).close();
         if let Some(reason) = &self.reason {
             moderate = moderate.open("reason", ns::MODERATE).text(reason);
         }
         match context.send_iq(room, IqType::Set, &moderate.build()).await {
-            Err(error) if error.kind == ControlErrorKind::NotFound => Err(ControlError::not_found(format!(
-                "there is no message {:.64} in {}; `stentor room history` shows the ids",
-                self.id, self.room
-            ))),
-            result => result.and(Done::OK),
-        }
+            Err(error) if error.kind == ControlErrorKind::NotFound => {
+                Err(ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room))
+                    .with_hint("`stentor room history` shows the ids"))
+            }
+            result => result,
+        }?;
+        // An unavailable S3 server must not prevent the removal of the message, so the files come last.
+        let deleted = delete_linked_files(context, caller, &versions).await.map_err(|error| {
+            error.with_context("the message is removed, but its files may still be online")
+        })?;
+        Ok(RetractedMessage { done: true, deleted_files: (deleted > 0).then_some(deleted) })
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the message is removed".to_owned()]
+    fn format_output(&self, retracted: &RetractedMessage) -> Vec<String> {
+        vec![match retracted.deleted_files {
+            Some(count) => format!("the message is removed, with {}", plural(count, "file")),
+            None => "the message is removed".to_owned(),
+        }]
     }
 }
 
@@ -322,8 +389,7 @@ async fn find(
 
 fn lines(page: &CursorPage<MessageEntry>) -> Vec<String> {
     let row = |MessageEntry { id, message, .. }: &MessageEntry| {
-        let shown = [message.from.as_deref().unwrap_or_default(), message.shown_text()].map(str::to_owned);
-        [message.time.clone(), id.clone()].into_iter().chain(shown).collect()
+        vec![message.time.clone(), id.clone(), message.from.clone().unwrap_or_default(), message.shown_text()]
     };
     crate::cli::table(&["TIME", "ID", "FROM", "TEXT"], &page.entries.iter().map(row).collect::<Vec<_>>())
 }

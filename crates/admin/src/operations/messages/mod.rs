@@ -5,6 +5,7 @@ pub mod archives;
 pub mod chats;
 pub mod files;
 pub mod history;
+pub(crate) mod linked_files;
 pub mod room_declaration;
 pub mod room_defaults;
 pub mod room_list;

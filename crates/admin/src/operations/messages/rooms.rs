@@ -11,7 +11,11 @@ use stentor_engine::EntityKey;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
+use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, AccountOrDomainJid, RoomJid, RoomValues};
+use crate::operations::people::person_names::NameTable;
+use crate::operations::shared::account_lookup;
+use crate::operations::shared::mutes::{self, MuteEntry};
 use crate::operations::shared::room_members::{RoomMemberState, settled_members};
 use crate::operations::shared::room_settings::{
     SettingAssignment, changes, check_setting_names, check_setting_values, configuration, settings,
@@ -48,6 +52,9 @@ pub struct RoomDetails {
     /// The nickname of each occupant, by its address.
     #[serde(default)]
     pub nicknames: BTreeMap<String, String>,
+    /// The people who are muted in the room. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub muted: Vec<MuteEntry>,
 }
 
 /// A person with an affiliation.
@@ -110,19 +117,46 @@ impl Operation for ShowRoom {
             people,
             occupants,
             nicknames,
+            muted: mutes::in_room(context, &room).await?,
         })
     }
 
     fn format_output(&self, room: &RoomDetails) -> Vec<String> {
-        let mut lines = vec![format!("room: {}", room.jid), "settings:".to_owned()];
-        lines.extend(room.settings.iter().map(|(name, value)| format!("  {name}={value}")));
+        room.lines(&NameTable::default())
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let room = cli_session.call(&self)?;
+        let affiliated = room.people.iter().map(|person| person.jid.as_str());
+        let present = room.occupants.iter().map(|occupant| account_of(occupant));
+        let names = NameTable::fetch(cli_session, affiliated.chain(present))?;
+        cli_session.output.print(&room, |room| room.lines(&names))
+    }
+}
+
+/// The bare part of an occupant's own address.
+fn account_of(occupant: &str) -> &str {
+    occupant.split_once('/').map_or(occupant, |(account, _)| account)
+}
+
+impl RoomDetails {
+    fn lines(&self, names: &NameTable) -> Vec<String> {
+        let mut lines = vec![format!("room: {}", self.jid), "settings:".to_owned()];
+        lines.extend(self.settings.iter().map(|(name, value)| format!("  {name}={value}")));
         lines.push("people:".to_owned());
-        lines.extend(room.people.iter().map(|person| format!("  {}: {}", person.jid, person.affiliation)));
+        for RoomMember { jid, affiliation } in &self.people {
+            lines.push(format!("  {jid}: {affiliation}{}", names.suffix(jid)));
+        }
         lines.push("in the room:".to_owned());
-        lines.extend(room.occupants.iter().map(|occupant| match room.nicknames.get(occupant) {
-            Some(nickname) => format!("  {occupant} as {nickname}"),
-            None => format!("  {occupant}"),
-        }));
+        for occupant in &self.occupants {
+            let nickname =
+                self.nicknames.get(occupant).map(|nickname| format!(" as {nickname}")).unwrap_or_default();
+            lines.push(format!("  {occupant}{nickname}{}", names.suffix(account_of(occupant))));
+        }
+        if !self.muted.is_empty() {
+            lines.push("muted:".to_owned());
+            lines.extend(self.muted.iter().map(|mute| format!("  {} {}", mute.jid, mute.describe())));
+        }
         lines
     }
 }
@@ -228,10 +262,20 @@ impl Operation for SetRoomAffiliation {
         let item = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
         let query = item.attr("jid", self.person.as_str()).attr("affiliation", &self.affiliation).build();
         let done = change(context, self.room.clone(), query).await?;
-        let is_member =
-            self.person.local().is_some() && !matches!(self.affiliation.as_str(), "outcast" | "none");
+        let is_person = self.person.local().is_some();
         // A limited caller must not learn which accounts another domain has.
-        if !is_member || !caller.has_rights(AdminRole::Read, Some(self.person.domain())) {
+        if !is_person
+            || self.affiliation == "none"
+            || !caller.has_rights(AdminRole::Read, Some(self.person.domain()))
+        {
+            return Ok(done);
+        }
+        if self.affiliation == "outcast" {
+            let is_local = context.hosts().get(self.person.domain()).is_some();
+            if is_local && !account_lookup::exists(context, &self.person).await? {
+                let warning = format!("{} has no account, so nobody is kept out yet", self.person);
+                return Ok(Done { warnings: vec![warning], ..done });
+            }
             return Ok(done);
         }
         let members = settled_members(context, &self.room, vec![self.person.to_string()]).await?;
@@ -239,9 +283,12 @@ impl Operation for SetRoomAffiliation {
     }
 
     fn format_output(&self, done: &Done) -> Vec<String> {
-        std::iter::once("the affiliation is changed".to_owned())
-            .chain(done.warnings.iter().cloned())
-            .collect()
+        match self.person.local() {
+            Some(_) => done.lines("the affiliation is changed"),
+            None => {
+                done.lines(&format!("the affiliation is changed for all users of the domain {}", self.person))
+            }
+        }
     }
 }
 

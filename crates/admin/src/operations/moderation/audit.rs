@@ -3,10 +3,10 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
-use stentor_entity_core::registry;
+use stentor_engine::{LogId, LogRow};
 
-use crate::audit::{AuditEvent, AuditOutcome, AuditRecord, index};
+use crate::audit::{AuditEvent, AuditOutcome, AuditRecord};
+use crate::audit_index::{AuditLogReader, names_in};
 use crate::cli::{CliError, CliSession, command_name, table};
 use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -32,7 +32,8 @@ pub struct ListAuditEntries {
     /// Show only operations whose current or former name contains this text, such as "user delete"
     #[arg(long, value_name = "TEXT")]
     pub operation: Option<String>,
-    /// Show only entries about an account, room or other object whose name contains this text
+    /// Show only entries about an account, room or other object whose name contains this text. An address finds
+    /// only that name, without reading the whole log
     #[arg(long, value_name = "TEXT")]
     pub about: Option<String>,
     /// The number of entries to show. The API returns at most 500 per page
@@ -61,16 +62,18 @@ pub struct AuditEntry {
 }
 
 impl ListAuditEntries {
-    fn matches(&self, event: &AuditEvent) -> bool {
+    /// `name` is the name of the address in `about`, if that has one.
+    fn matches(&self, event: &AuditEvent, name: Option<&String>) -> bool {
         let has = |filter: &Option<String>, text: &str| {
             filter.as_ref().is_none_or(|filter| text.to_lowercase().contains(&filter.to_lowercase()))
         };
-        let about = [&event.account, &event.room, &event.domain, &event.detail, &event.created];
+        let is_about =
+            |text: &str| has(&self.about, text) && name.is_none_or(|name| names_in(text).contains(name));
         let operation = self.operation.as_ref().map(|name| name.replace('.', " "));
         let names = [event.operation.replace('.', " "), command_name(&event.operation)];
         has(&self.by, &event.by)
             && names.iter().any(|name| has(&operation, name))
-            && about.into_iter().any(|text| has(&self.about, text.as_deref().unwrap_or_default()))
+            && (self.about.as_deref().is_none_or(str::is_empty) || event.searched_texts().any(is_about))
     }
 }
 
@@ -86,7 +89,9 @@ impl Operation for ListAuditEntries {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let domain = caller.domain.as_deref().or(self.domain.as_deref().map(String::as_str));
         let limit = (self.limit as usize).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
-        let is_filtered = self.by.is_some() || self.operation.is_some() || self.about.is_some();
+        let name = self.about.as_deref().and_then(|about| names_in(about).into_iter().next());
+        let is_filtered =
+            self.by.is_some() || self.operation.is_some() || self.about.is_some() && name.is_none();
         let batch = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
         let entry = |row: &LogRow| {
             let AuditRecord { at, event, .. } = decode("audit log", &row.value)?;
@@ -95,28 +100,19 @@ impl Operation for ListAuditEntries {
                 event.operation == hosted::AddDomain::METADATA.name && event.outcome == AuditOutcome::Failed;
             let is_visible = caller.domain.is_none()
                 || !is_failed_addition && !context.is_domain_removed_since(caller.domain.as_deref(), at);
-            (is_visible && self.matches(&event)).then(|| AuditEntry {
+            (is_visible && self.matches(&event, name.as_ref())).then(|| AuditEntry {
                 id: row.id.0,
                 time: AdminContext::timestamp(at),
                 event,
             })
         };
         let mut entries = Vec::new();
-        let mut before = Some(self.after.map_or(LogId::END, LogId).min(LogId::END));
-        while let Some(end) = before
-            && entries.len() <= limit
+        let before = self.after.map_or(LogId::END, LogId).min(LogId::END);
+        let mut reader = AuditLogReader::new(context, domain, name.as_deref(), before).await?;
+        while entries.len() <= limit
+            && let Some(rows) = reader.next_page(batch).await?
         {
-            let query = StoreQuery::LogBetween {
-                contact: domain.map(|domain| index(domain).into()),
-                after: LogId(0),
-                before: end,
-                is_backward: true,
-                limit: batch as u32,
-            };
-            let results = context.read(registry::key(), vec![query]).await?;
-            let rows = if let [QueryResult::Log(rows)] = &results[..] { &rows[..] } else { &[] };
             entries.extend(rows.iter().filter_map(entry));
-            before = rows.get(batch - 1).map(|last| last.id);
         }
         let has_more = entries.len() > limit;
         entries.truncate(limit);

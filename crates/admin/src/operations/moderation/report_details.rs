@@ -3,6 +3,8 @@
 //! The messages are read from the archive of the reporter or of the room. The report's copies stand in for those that were
 //! removed there.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,6 +15,10 @@ use stentor_entity_core::first_log_id_at;
 use stentor_xmpp::{BareJid, Jid};
 
 use super::reports::{ReportEntry, ReportId, entry, report_lines};
+use crate::cli::{CliError, CliSession};
+use crate::operations::messages::files::FileEntry;
+use crate::operations::messages::linked_files::linked_files;
+use crate::operations::people::person_names::NameTable;
 use crate::operations::shared::archive_entries::MessageEntry;
 use crate::operations::shared::message_lookup::{ArchiveReader, line};
 use crate::{
@@ -42,6 +48,9 @@ pub struct ReportDetails {
     /// The ids of those that were removed from their archive since, and that only the report still has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,
+    /// The files that these messages link, that their authors have uploaded, and that are still online.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileEntry>,
 }
 
 impl Operation for ShowReport {
@@ -79,22 +88,60 @@ impl Operation for ShowReport {
                 && context.require_rights_over(caller, &reporter).await.is_ok();
             archives.latest(&report, may_read_own).await?
         } else {
-            archives.named(&report).await?
+            archives.named(&report, &copies).await?
         };
+        archives.add_copied(&mut messages, &copies).await?;
         let removed = restore_removed(&mut messages, &copies);
         messages.sort_by(|one, other| (&one.message.time, &one.id).cmp(&(&other.message.time, &other.id)));
         messages.dedup();
-        Ok(ReportDetails { report, messages, removed })
+        let files = files_of(context, caller, &report, &messages).await;
+        Ok(ReportDetails { report, messages, removed, files })
     }
 
     fn format_output(&self, details: &ReportDetails) -> Vec<String> {
-        let mut lines = report_lines(&details.report);
-        for entry in &details.messages {
-            let mark = if details.removed.contains(&entry.id) { "  (removed since)" } else { "" };
+        details.lines(&NameTable::default())
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let details = cli_session.call(&self)?;
+        let names = NameTable::fetch(cli_session, details.report.people())?;
+        cli_session.output.print(&details, |details| details.lines(&names))
+    }
+}
+
+impl ReportDetails {
+    fn lines(&self, names: &NameTable) -> Vec<String> {
+        let mut lines = report_lines(&self.report, names);
+        for entry in &self.messages {
+            let mark = if self.removed.contains(&entry.id) { "  (removed since)" } else { "" };
             lines.push(line(entry) + mark);
         }
+        lines.extend(self.files.iter().map(|file| format!("file that is still online: {}", file.name)));
         lines
     }
+}
+
+/// The files that belong to a report's messages. The report can be read without them, so a failure is only logged.
+async fn files_of(
+    context: &AdminContext,
+    caller: &Caller,
+    report: &ReportEntry,
+    messages: &[MessageEntry],
+) -> Vec<FileEntry> {
+    let mut xml_by_author: BTreeMap<&str, String> = BTreeMap::new();
+    for entry in messages {
+        let author = entry.author.as_deref().unwrap_or(report.offender());
+        xml_by_author.entry(author).or_default().push_str(&entry.message.stanza);
+    }
+    let mut files = Vec::new();
+    for (author, xml) in xml_by_author {
+        let Ok(author) = BareJid::parse(author) else { continue };
+        match linked_files(context, caller, &author, &xml).await {
+            Ok(found) => files.extend(found),
+            Err(error) => tracing::warn!(%error, "could not list the files of a reported message"),
+        }
+    }
+    files
 }
 
 /// Puts each copy in the place of its message, if the archive has removed that. Returns the ids of these.
@@ -124,7 +171,11 @@ struct ReportArchives<'a> {
 
 impl ReportArchives<'_> {
     /// The messages that the reporter has named. The report has the time of a private message, and the id of a room's.
-    async fn named(&self, report: &ReportEntry) -> OperationResult<Vec<MessageEntry>> {
+    async fn named(
+        &self,
+        report: &ReportEntry,
+        copies: &[MessageCopy],
+    ) -> OperationResult<Vec<MessageEntry>> {
         let mut messages = Vec::new();
         for reference in &report.messages {
             if let Some(first) = first_log_id_at(reference) {
@@ -135,7 +186,28 @@ impl ReportArchives<'_> {
                 messages.extend(room.by_id(reference).await?);
             }
         }
+        // A reporter can name anybody's messages. Only the author's are copied.
+        if report.author.is_some() {
+            messages.retain(|entry| {
+                entry.author == report.author || copies.iter().any(|copy| copy.id == entry.id)
+            });
+        }
         Ok(messages)
+    }
+
+    /// Adds the room's messages that only the copies name, such as a subject from before the last messages.
+    async fn add_copied(
+        &self,
+        messages: &mut Vec<MessageEntry>,
+        copies: &[MessageCopy],
+    ) -> OperationResult<()> {
+        let Some(room) = &self.room else { return Ok(()) };
+        for copy in copies {
+            if messages.iter().all(|entry| entry.id != copy.id) {
+                messages.extend(room.by_id(&copy.id).await?);
+            }
+        }
+        Ok(())
     }
 
     /// The last messages of the reported person before the report. The reporter has not handed these over, so the

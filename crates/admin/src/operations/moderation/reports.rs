@@ -16,6 +16,7 @@ use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountOrDomainJid, DomainInput, text_input};
 use crate::limits::REPORTS_PAGE_SIZE;
 use crate::listing::{CursorPage, PerHostList};
+use crate::operations::people::person_names::NameTable;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -84,7 +85,7 @@ pub struct ReportEntry {
     pub reported: String,
     /// The resource of the reported address, if the report includes one. In a room, this is the nickname.
     pub resource: Option<String>,
-    /// The person behind that nickname, if the room belongs to the reporter's domain.
+    /// The person behind that nickname, or the author of a reported invitation, if the room belongs to the reporter's domain.
     pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client gave.
     pub reason: String,
@@ -100,6 +101,11 @@ impl ReportEntry {
     /// The address of the person behind the report, as far as it is known.
     pub fn offender(&self) -> &str {
         self.author.as_deref().unwrap_or(&self.reported)
+    }
+
+    /// The addresses of the reporter and of the offender.
+    pub(super) fn people(&self) -> [&str; 2] {
+        [self.reporter.as_str(), self.offender()]
     }
 
     /// The report in a few words.
@@ -182,17 +188,23 @@ impl Operation for ListReports {
     }
 
     fn format_output(&self, listing: &Self::Output) -> Vec<String> {
-        let lines: Vec<String> = listing.entries.iter().flat_map(report_lines).collect();
-        if lines.is_empty() { vec!["there are no reports".to_owned()] } else { lines }
+        list_lines(&listing.entries, &NameTable::default())
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let reports = cli_session.fetch_all_cursor_pages(&mut self, |list| &mut list.after)?;
+        let names = NameTable::fetch(cli_session, reports.iter().flat_map(ReportEntry::people))?;
+        cli_session.output.print(&reports, |reports| list_lines(reports, &names))
     }
 }
 
+fn list_lines(reports: &[ReportEntry], names: &NameTable) -> Vec<String> {
+    let lines: Vec<String> = reports.iter().flat_map(|report| report_lines(report, names)).collect();
+    if lines.is_empty() { vec!["there are no reports".to_owned()] } else { lines }
+}
+
 /// A report as text for people.
-pub(super) fn report_lines(report: &ReportEntry) -> Vec<String> {
+pub(super) fn report_lines(report: &ReportEntry, names: &NameTable) -> Vec<String> {
     let ReportEntry { id, time, reporter, reported, reason, .. } = report;
     let resource: String = report.resource.iter().map(|resource| format!("/{resource}")).collect();
     let mut lines = vec![
@@ -200,6 +212,8 @@ pub(super) fn report_lines(report: &ReportEntry) -> Vec<String> {
         format!("  id:        {id}"),
     ];
     lines.extend(report.author.iter().map(|author| format!("  author:    {author}")));
+    lines.extend(names.label(report.offender()).map(|name| format!("  about:     {name}")));
+    lines.extend(names.label(reporter).map(|name| format!("  by:        {name}")));
     lines.extend(report.comment.lines().map(|line| format!("  comment:   {line}")));
     let more = (report.more_messages > 0).then(|| format!("and {} more", report.more_messages));
     let messages: Vec<String> = report.messages.iter().cloned().chain(more).collect();
@@ -257,6 +271,23 @@ pub(crate) async fn dismiss_about(
     let query = |after: Option<&str>, limit| reports::page_query(about, after, limit, AdminContext::now());
     let mut count = 0;
     dismiss_matching(context, scope, query, |_| true, is_dry_run, |_, _| count += 1).await?;
+    Ok(count)
+}
+
+/// Dismisses the reports about all addresses at a domain, and counts them.
+pub(crate) async fn dismiss_about_domain(
+    context: &AdminContext,
+    domain: &BareJid,
+    scope: Option<&str>,
+    is_dry_run: bool,
+) -> OperationResult<u64> {
+    let is_at_domain =
+        |address: &String| stentor_xmpp::Jid::parse(address).is_ok_and(|jid| jid.domain() == domain.as_str());
+    let is_about =
+        |report: &UserReport| is_at_domain(&report.reported) || report.author.iter().any(is_at_domain);
+    let query = |after: Option<&str>, limit| reports::page_query(None, after, limit, AdminContext::now());
+    let mut count = 0;
+    dismiss_matching(context, scope, query, is_about, is_dry_run, |_, _| count += 1).await?;
     Ok(count)
 }
 

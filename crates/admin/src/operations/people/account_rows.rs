@@ -8,11 +8,7 @@ use stentor_xmpp::{BareJid, prepare_password};
 use super::users;
 use crate::inputs::{AccountJid, PasswordInput};
 use crate::operations::shared::account_sheet::SheetRow;
-use crate::{AdminContext, Caller, ControlError, ControlErrorKind, Operation, OperationResult};
-
-/// The problem of a row whose account is deleted, and can still be restored.
-pub(super) const DELETED_ACCOUNT: &str = "this account is deleted. Restore it under “Deleted accounts” or with `stentor user restore`, or remove the row. \
-     Another person with this name needs a username of their own";
+use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
 
 /// A row that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -36,7 +32,7 @@ impl BadRow {
 
 /// Checks the password of a new account.
 pub(super) fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Result<(), String> {
-    context.require_no_provider(jid.domain()).map_err(|error| error.message)?;
+    context.require_no_provider(jid.domain()).map_err(|error| error.to_string())?;
     match prepare_password(password) {
         Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Operator),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
@@ -74,7 +70,7 @@ pub(super) async fn add(
         Err(error) => {
             let message =
                 format!("line {} ({jid}): {error}; importing the file again continues from here", row.line);
-            Err(ControlError { message, ..error })
+            Err(error.with_message(message))
         }
     }
 }

@@ -11,7 +11,7 @@ use stentor_xmpp::BareJid;
 
 use super::enabling;
 use crate::cli::{CliError, CliSession, table};
-use crate::inputs::{AccountJid, DomainInput};
+use crate::inputs::{AccountOrDomainJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::listing::CursorPage;
 use crate::revocations::Revocation;
@@ -38,9 +38,9 @@ pub(super) fn origin(
     match (&caller.domain, hosts.get(jid.domain())) {
         _ if !hosts.serves(jid.domain()) => Ok(AccountOrigin::Remote),
         (_, None) => Err(ControlError::refused(format!(
-            "{jid} is a room or a node, so ban the user's own address instead; `stentor room show` \
-                 shows the address behind a nickname"
-        ))),
+            "{jid} is a room or a node, so ban the user's own address instead"
+        ))
+        .with_hint("`stentor room show` shows the address behind a nickname")),
         (Some(own), _) if own != jid.domain() => Ok(AccountOrigin::Remote),
         _ => Ok(AccountOrigin::Local),
     }
@@ -52,28 +52,29 @@ pub(super) fn rules_name(scope: Option<&str>) -> &str {
 }
 
 impl AdminContext {
-    /// Has the rules with this name refuse an address, or no longer. Returns whether they have refused it before.
+    /// Has the rules with this name refuse addresses or domains, or no longer. Returns whether they have refused one before.
     pub(crate) async fn set_banned(
         &self,
         scope: &str,
-        person: &BareJid,
+        senders: &[BareJid],
         is_banned: bool,
     ) -> OperationResult<bool> {
         let change = |rules: &mut HostRules| {
-            if is_banned {
-                rules.banned.insert(person.to_string());
-            } else {
-                rules.banned.remove(person.as_str());
+            for sender in senders {
+                if is_banned {
+                    rules.banned.insert(sender.to_string());
+                } else {
+                    rules.banned.remove(sender.as_str());
+                }
             }
             Ok(())
         };
         let earlier = self.catalog_sync.change_rules(scope, change).await?;
-        self.revocations.record(Revocation::Ban {
-            scope: scope.to_owned(),
-            person: self.recorded_name(person),
-            is_banned,
-        });
-        Ok(earlier.banned.contains(person.as_str()))
+        for sender in senders {
+            let person = self.recorded_name(sender);
+            self.revocations.record(Revocation::Ban { scope: scope.to_owned(), person, is_banned });
+        }
+        Ok(senders.iter().any(|sender| earlier.banned.contains(sender.as_str())))
     }
 }
 
@@ -83,8 +84,8 @@ impl AdminContext {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnbanAddress {
-    /// The banned address, on this server or another
-    pub jid: AccountJid,
+    /// The banned address, on this server or another, or the banned domain
+    pub jid: AccountOrDomainJid,
     /// The domain, if the address was banned only there
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -105,17 +106,22 @@ impl Operation for UnbanAddress {
         let hosts = context.hosts();
         let rules = hosts.domains.rules(rules_name(scope.as_deref()));
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
-        if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
+        if !is_listed && jid.local().is_some() && origin(context, caller, &jid)? == AccountOrigin::Local {
             return unban_account(context, caller, &jid).await;
         }
-        if context.set_banned(rules_name(scope.as_deref()), &jid, false).await? {
+        if context.set_banned(rules_name(scope.as_deref()), std::slice::from_ref(&jid.0), false).await? {
             return recheck_rooms(context, &jid).await;
+        }
+        if hosts.is_banned_by(rules_name(scope.as_deref()), jid.as_str()) {
+            return Err(ControlError::not_found(format!(
+                "{jid} has no ban of its own, but the ban of {} includes it; lift that ban",
+                jid.domain()
+            )));
         }
         let extent =
             scope.map_or_else(|| "for the whole server".to_owned(), |host| format!("specific to {host}"));
-        Err(ControlError::not_found(format!(
-            "{jid} has no ban {extent}; `stentor user banned` lists the bans"
-        )))
+        Err(ControlError::not_found(format!("{jid} has no ban {extent}"))
+            .with_hint("`stentor user banned` lists the bans"))
     }
 
     fn format_output(&self, done: &Done) -> Vec<String> {
@@ -153,7 +159,7 @@ fn remaining_bans_warning(context: &AdminContext, caller: &Caller, jid: &BareJid
 
 /// Lets the rooms of an account of this server subscribe it again. An idle room would not notice the end of the ban.
 async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult {
-    if context.hosts().get(jid.domain()).is_none() {
+    if jid.local().is_none() || context.hosts().get(jid.domain()).is_none() {
         return Done::OK;
     }
     match context.send_request(jid, RecheckRooms {}).await {
@@ -166,7 +172,7 @@ async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult
     }
 }
 
-/// List the banned addresses of other servers. Banned local accounts are in the list of accounts
+/// List the banned addresses and domains of other servers. Banned local accounts are in the list of accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListBans {
@@ -181,7 +187,7 @@ pub struct ListBans {
 /// A ban in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BanEntry {
-    /// The banned address.
+    /// The banned address or domain.
     pub jid: String,
     /// The domain on which the address is banned. `null` for the whole server.
     pub host: Option<String>,

@@ -1,8 +1,12 @@
 //! `stentor contact` and `stentor block`: an account's contact list (roster) and its block list.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::contacts::{ContactRequest, DeclineRequest, IncludeRequests};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
 
@@ -10,11 +14,11 @@ use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, AccountOrDomainJid, AnyJid};
 use crate::operations::programs::sending::validate_text;
 use crate::{
-    AdminContext, AdminRole, Caller, CursorPage, Done, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlErrorKind, CursorPage, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// List an account's contacts
+/// List an account's contacts, and the contact requests that wait for its answer
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListContacts {
@@ -25,7 +29,7 @@ pub struct ListContacts {
     pub after: Option<String>,
 }
 
-/// A contact of an account.
+/// A contact of an account, or somebody who has asked to become one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ContactEntry {
     /// The contact's address.
@@ -39,6 +43,43 @@ pub struct ContactEntry {
     pub subscription: String,
     /// True if the account's request to see the contact's presence is still pending.
     pub is_pending: bool,
+    /// True if the contact's request to see the account's presence waits for an answer.
+    #[serde(default)]
+    pub is_requesting: bool,
+    /// The text of that request, truncated after 1,024 bytes. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_status: Option<String>,
+    /// True if the entry is only a request, so that the account's roster does not have it.
+    #[serde(default)]
+    pub is_request_only: bool,
+}
+
+impl ContactEntry {
+    /// The entry of an address that is not on the roster.
+    fn unlisted(jid: String) -> Self {
+        Self {
+            jid,
+            name: None,
+            groups: Vec::new(),
+            subscription: "none".to_owned(),
+            is_pending: false,
+            is_requesting: false,
+            request_status: None,
+            is_request_only: true,
+        }
+    }
+
+    /// The entry of a roster item. `None` for another element.
+    fn from_item(item: ElementRef<'_>) -> Option<Self> {
+        Some(Self {
+            name: item.attribute("name").map(str::to_owned),
+            groups: item.children().map(ElementRef::text).collect(),
+            subscription: item.attribute("subscription")?.to_owned(),
+            is_pending: item.attribute("ask").is_some(),
+            is_request_only: false,
+            ..Self::unlisted(item.attribute("jid")?.to_owned())
+        })
+    }
 }
 
 impl Operation for ListContacts {
@@ -51,29 +92,26 @@ impl Operation for ListContacts {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let query = ElementBuilder::new("query", ns::ROSTER).build();
+        let marker = IncludeRequests {}.to_element();
+        let query = ElementBuilder::new("query", ns::ROSTER).child(marker.root()).build();
         let roster = context.request_as((&self.jid, None), IqType::Get, &query).await?;
-        let entry = |item: ElementRef<'_>| {
-            Some(ContactEntry {
-                jid: item.attribute("jid")?.to_owned(),
-                name: item.attribute("name").map(str::to_owned),
-                groups: item.children().map(ElementRef::text).collect(),
-                subscription: item.attribute("subscription")?.to_owned(),
-                is_pending: item.attribute("ask").is_some(),
-            })
-        };
-        Ok(CursorPage::paginate(
-            roster.iter().flat_map(Element::children).filter_map(entry),
-            self.after,
-            |contact| &contact.jid,
-        ))
+        let children = || roster.iter().flat_map(Element::children);
+        let contacts = children().filter_map(ContactEntry::from_item);
+        let mut entries: BTreeMap<_, _> = contacts.map(|entry| (entry.jid.clone(), entry)).collect();
+        for ContactRequest { jid, status } in children().filter_map(ContactRequest::from_element) {
+            let entry = entries.entry(jid.clone()).or_insert_with(|| ContactEntry::unlisted(jid));
+            entry.is_requesting = true;
+            entry.request_status = status;
+        }
+        Ok(CursorPage::paginate(entries.into_values(), self.after, |contact| &contact.jid))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |contact: &ContactEntry| {
+            let request = if contact.is_requesting { ", has sent a request" } else { "" };
             vec![
                 contact.jid.clone(),
-                contact.subscription.clone(),
+                format!("{}{request}", contact.subscription),
                 contact.name.clone().unwrap_or_default(),
                 contact.groups.join(", "),
             ]
@@ -132,11 +170,16 @@ impl Operation for AddContact {
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the contact is on the list".to_owned()]
+        vec![match self.contact.local() {
+            Some(_) => "the contact is on the list".to_owned(),
+            None => format!("the domain {} is on the list", self.contact),
+        }]
     }
 }
 
-/// Remove a contact from an account's list. They no longer see each other's presence
+/// Remove a contact from an account's list, or decline a contact request
+///
+/// After a removal, they no longer see each other's presence.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveContact {
@@ -144,6 +187,10 @@ pub struct RemoveContact {
     pub jid: AccountJid,
     /// The contact's address
     pub contact: AccountOrDomainJid,
+    /// Only decline the contact's request, and fail if none waits. The contact stays on the list
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub request: bool,
 }
 
 impl Operation for RemoveContact {
@@ -156,11 +203,26 @@ impl Operation for RemoveContact {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        change(context, &self.jid, item(&self.contact).attr("subscription", "remove")).await
+        let decline = DeclineRequest { jid: self.contact.0.clone() };
+        if self.request {
+            return context.send_request(&self.jid, decline).await.and(Done::OK);
+        }
+        let missing =
+            match change(context, &self.jid, item(&self.contact).attr("subscription", "remove")).await {
+                Err(error) if error.kind == ControlErrorKind::NotFound => error,
+                removal => return removal,
+            };
+        // The roster has no item for somebody who has only sent a request.
+        match context.send_request(&self.jid, decline).await {
+            Err(error) if matches!(error.kind, ControlErrorKind::NotFound | ControlErrorKind::Refused) => {
+                Err(missing)
+            }
+            declined => declined.and(Done::OK),
+        }
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the contact is removed".to_owned()]
+        vec![if self.request { "the request is declined" } else { "the contact is removed" }.to_owned()]
     }
 }
 
@@ -254,7 +316,10 @@ impl Operation for BlockAddress {
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the address is blocked".to_owned()]
+        vec![match self.address.local() {
+            None if self.address.is_bare() => format!("the whole domain {} is blocked", self.address),
+            _ => "the address is blocked".to_owned(),
+        }]
     }
 }
 

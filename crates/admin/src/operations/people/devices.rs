@@ -3,6 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_entity_core::account_model::is_online;
 use stentor_entity_core::protocol::accounts::{DeviceInfo, ListDevices, RESOURCE_ID_PREFIX, RemoveDevice};
 use stentor_xmpp::BareJid;
 
@@ -40,6 +41,9 @@ pub struct DeviceEntry {
     pub has_token: bool,
     /// The device's resources that are connected, or can resume their streams.
     pub sessions: Vec<String>,
+    /// True if one of them is connected.
+    #[serde(default)]
+    pub is_online: bool,
     /// The device's resources that get push notifications.
     #[serde(default)]
     pub push_resources: Vec<String>,
@@ -74,13 +78,18 @@ fn row(device: &DeviceEntry) -> Vec<String> {
         if id.starts_with(RESOURCE_ID_PREFIX) { id.clone() } else { id.chars().take(ID_CHARS).collect() }
     };
     let id = device.id.as_ref().map(shown);
+    let resources = match device.sessions.join(", ") {
+        resources if resources.is_empty() => "-".to_owned(),
+        resources if device.is_online => resources,
+        resources => format!("{resources}, {}", sessions::WAITING_TO_RESUME),
+    };
     vec![
         text(&id),
         text(&device.software),
         text(&device.device),
         if device.has_token { "yes" } else { "no" }.to_owned(),
         format!("{} ago", duration(device.seen_seconds)),
-        if device.sessions.is_empty() { "-".to_owned() } else { device.sessions.join(", ") },
+        resources,
         if device.push_resources.is_empty() { "no" } else { "yes" }.to_owned(),
     ]
 }
@@ -118,9 +127,8 @@ impl Operation for RemoveUserDevice {
         let whole = match meant[..] {
             [whole] => whole,
             [] => {
-                return Err(ControlError::not_found(format!(
-                    "{jid} has no device with the id {id}; `stentor device list` shows the ids"
-                )));
+                return Err(ControlError::not_found(format!("{jid} has no device with the id {id}"))
+                    .with_hint("`stentor device list` shows the ids"));
             }
             _ => {
                 return Err(ControlError::refused(format!(
@@ -164,6 +172,7 @@ fn unidentified_device(age_seconds: u64) -> DeviceEntry {
         device: None,
         has_token: false,
         sessions: Vec::new(),
+        is_online: false,
         push_resources: Vec::new(),
         age_seconds,
         seen_seconds: age_seconds,
@@ -207,10 +216,18 @@ async fn all(context: &AdminContext, jid: &BareJid) -> OperationResult<Vec<(Devi
     let mut devices = known(context, jid).await?;
     for session in sessions {
         let name = session.jid.resource().to_owned();
+        let is_online = is_online([&session]);
         match devices.iter_mut().find(|(_, resources)| resources.contains(&name)) {
-            Some((device, _)) => device.sessions.push(name),
+            Some((device, _)) => {
+                device.sessions.push(name);
+                device.is_online |= is_online;
+            }
             None => {
-                let device = DeviceEntry { sessions: vec![name], ..unidentified_device(age(session.since)) };
+                let device = DeviceEntry {
+                    sessions: vec![name],
+                    is_online,
+                    ..unidentified_device(age(session.since))
+                };
                 devices.push((device, DeviceResources::default()));
             }
         }
@@ -256,6 +273,7 @@ async fn installations(
             device: device.map(Into::into),
             has_token: token_ends.is_some(),
             sessions: Vec::new(),
+            is_online: false,
             push_resources: Vec::new(),
             age_seconds: age(since),
             seen_seconds: age(seen),

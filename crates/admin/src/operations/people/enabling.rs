@@ -9,7 +9,6 @@ use stentor_entity_core::account_model::{DisabledRecord, Disabling};
 use stentor_entity_core::protocol::accounts::{EnableAccount, EnableIfAllowed};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause};
 use crate::operations::shared::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
 use crate::{
@@ -101,7 +100,7 @@ impl Operation for EnableUsers {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
-        batch.step(|account| enable_leaver(context, account)).await?;
+        batch.change(|account| enable_leaver(context, account)).await?;
         batch.finish(Vec::new())
     }
 
@@ -109,13 +108,13 @@ impl Operation for EnableUsers {
         report.lines("enabled")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
-/// Lifts an account's leaving. Fails if it stays disabled for another cause.
-pub(super) async fn enable_leaver(context: &AdminContext, account: AccountJid) -> OperationResult<()> {
+/// Lifts an account's leaving, and returns whether it had left. Fails if it stays disabled for another cause.
+pub(super) async fn enable_leaver(context: &AdminContext, account: AccountJid) -> OperationResult<bool> {
     let mut record = context.disabled_record(&account).await?.unwrap_or_else(|| DisabledRecord::new(0));
     let has_left = record.lift(|disabling| disabling.operator_cause() == Some(DisableCause::Left));
     // The account itself refuses if it is deleted.
@@ -124,7 +123,7 @@ pub(super) async fn enable_leaver(context: &AdminContext, account: AccountJid) -
         context.send_request(&account, EnableIfAllowed { only_leaver: true, only_ban: false }).await?;
     }
     match remaining {
-        None => Ok(()),
+        None => Ok(has_left),
         Some(disabling) if disabling.by.is_some() => {
             Err(ControlError::forbidden(stays_disabled("it", disabling)))
         }

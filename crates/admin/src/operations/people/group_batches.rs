@@ -11,8 +11,9 @@ use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::GroupJid;
+use crate::operations::shared::account_batch::with_unchanged;
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
@@ -33,6 +34,16 @@ pub struct ChangeGroups {
     #[arg(long)]
     #[serde(default)]
     pub restricted: bool,
+}
+
+/// The result of a change to several groups.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GroupBatchReport {
+    /// Always true.
+    pub done: bool,
+    /// The number of groups that already were as requested.
+    #[serde(default)]
+    pub unchanged: usize,
 }
 
 impl ChangeGroups {
@@ -58,7 +69,7 @@ impl Operation for ChangeGroups {
         OperationMetadata::new("group.change-many", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
             .large_input();
-    type Output = Done;
+    type Output = GroupBatchReport;
 
     fn target(&self) -> OperationTarget {
         let addresses: Vec<&str> = self.groups.iter().map(|group| group.as_str()).collect();
@@ -79,26 +90,31 @@ impl Operation for ChangeGroups {
         Ok(())
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupBatchReport> {
         for group in &self.groups {
             self.check(context, group).await?;
         }
+        let mut unchanged = 0;
         for (index, group) in self.groups.iter().enumerate() {
+            let head = context.group_head(group).await?;
+            if (head.has_room || !self.room) && (head.is_restricted || !self.restricted) {
+                unchanged += 1;
+            }
             let change = ChangeGroup {
                 room: self.room,
                 restricted: self.restricted,
                 ..ChangeGroup::nothing(group.clone())
             };
             change.apply(context).await.map_err(|error| {
-                let message = format!("{group} and the groups after it were not changed: {error}");
-                ControlError { message, ..error }
+                error.with_context(format!("{group} and the groups after it were not changed"))
             })?;
             caller.report_progress(format!("{} of {} groups", index + 1, self.groups.len()));
         }
-        Done::OK
+        Ok(GroupBatchReport { done: true, unchanged })
     }
 
-    fn format_output(&self, done: &Done) -> Vec<String> {
-        done.lines(&format!("changed {}", plural(self.groups.len(), "group")))
+    fn format_output(&self, report: &GroupBatchReport) -> Vec<String> {
+        let changed = self.groups.len().saturating_sub(report.unchanged);
+        vec![with_unchanged(format!("changed {}", plural(changed, "group")), report.unchanged)]
     }
 }

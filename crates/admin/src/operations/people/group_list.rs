@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupMemberRecord, GroupRecord};
 use stentor_xmpp::BareJid;
 
+use super::person_names::NameTable;
 use super::user_list::DisabledEntry;
 use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{DisableCause, DomainInput, GroupJid};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_CHARS_MAX, SEARCH_RESULTS_MAX};
+use crate::operations::shared::invited_groups::GroupInvitations;
 use crate::operations::shared::invited_people::{self, InvitedPerson};
 use crate::range::AddressRange;
 use crate::{
@@ -34,6 +36,10 @@ pub struct ListGroups {
     /// The last group of the previous page
     #[arg(skip)]
     pub after: Option<GroupJid>,
+    /// Also count the people who are only invited. That reads all invitations. The text output always has them
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invited: bool,
 }
 
 /// A group in a list.
@@ -45,12 +51,18 @@ pub struct GroupEntry {
     pub name: String,
     /// The number of the group's members.
     pub size: usize,
+    /// With `invited`: the number of unused invitations that lead into the group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub invited_count: Option<usize>,
     /// False if the group is too large for its members to be added to each other's contact lists.
     pub has_contacts: bool,
     /// The address of the group's room.
     pub room: Option<String>,
     /// True if the group is managed by the LDAP directory.
     pub is_directory: bool,
+    /// True while the directory lacks the group. It then only restricts its members. Omitted if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dormant: bool,
     /// True if the members reach only the people and rooms of their own groups.
     #[serde(default)]
     pub is_restricted: bool,
@@ -60,11 +72,18 @@ pub struct GroupEntry {
 }
 
 impl GroupEntry {
-    fn new(context: &AdminContext, group: &BareJid, group_record: &GroupRecord) -> Self {
+    fn new(
+        context: &AdminContext,
+        group: &BareJid,
+        group_record: &GroupRecord,
+        invitations: Option<&GroupInvitations>,
+    ) -> Self {
+        let id = group.local().unwrap_or_default();
         Self {
             group: group.to_string(),
             name: group_record.name.clone(),
             size: group_record.listed_size(),
+            invited_count: invitations.map(|invitations| invitations.count_for(id, group_record)),
             has_contacts: group_record.has_contacts(),
             room: if group_record.has_room {
                 context.room_of_group(group).map(|room| room.to_string())
@@ -72,9 +91,21 @@ impl GroupEntry {
                 None
             },
             is_directory: group_record.is_directory,
+            is_dormant: group_record.is_dormant,
             is_restricted: group_record.is_restricted,
             has_everybody: group_record.has_everybody,
         }
+    }
+
+    /// The words that follow the number of members, if people are invited.
+    pub fn invited_remark(&self) -> Option<String> {
+        self.invited_count.filter(|count| *count > 0).map(|count| format!("and {count} invited"))
+    }
+
+    /// The number of members, with that of the invited people.
+    fn size_text(&self) -> String {
+        self.invited_remark()
+            .map_or_else(|| self.size.to_string(), |remark| format!("{} {remark}", self.size))
     }
 
     /// True if administrators choose the members, and not a directory or the rule that everybody is one.
@@ -84,8 +115,23 @@ impl GroupEntry {
 
     /// The group's source, as lists show it.
     pub fn source(&self) -> &'static str {
-        if self.is_directory { "the directory" } else { "administrators" }
+        if self.is_dormant {
+            "the directory (dormant)"
+        } else if self.is_directory {
+            "the directory"
+        } else {
+            "administrators"
+        }
     }
+}
+
+/// The invitations to a host, if the input asks for them.
+async fn invitations(
+    context: &AdminContext,
+    host: &str,
+    is_wanted: bool,
+) -> OperationResult<Option<GroupInvitations>> {
+    if is_wanted { GroupInvitations::read(context, host).await.map(Some) } else { Ok(None) }
 }
 
 /// The first `limit` of these groups of a host.
@@ -94,9 +140,10 @@ fn page_of(
     host: &str,
     found: &[(String, GroupRecord)],
     limit: usize,
+    invitations: Option<&GroupInvitations>,
 ) -> ResultPage<GroupEntry> {
     let entry = |(id, group_record): &(String, GroupRecord)| {
-        Some(GroupEntry::new(context, &BareJid::new(Some(id), host).ok()?, group_record))
+        Some(GroupEntry::new(context, &BareJid::new(Some(id), host).ok()?, group_record, invitations))
     };
     ResultPage::new(found.iter().take(limit).filter_map(entry).collect(), found.len() > limit)
 }
@@ -104,7 +151,7 @@ fn page_of(
 fn format_page(page: &ResultPage<GroupEntry>) -> Vec<String> {
     let row = |entry: &GroupEntry| {
         let room = entry.room.as_deref().unwrap_or("-");
-        [&entry.group, &entry.name, &entry.size.to_string(), room, entry.source()].map(str::to_owned).to_vec()
+        [&entry.group, &entry.name, &entry.size_text(), room, entry.source()].map(str::to_owned).to_vec()
     };
     table(&["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"], &page.entries.iter().map(row).collect::<Vec<_>>())
 }
@@ -124,14 +171,16 @@ impl Operation for ListGroups {
         let range = AddressRange::new(self.prefix, after, self.limit)?;
         let mut found = context.groups(&host, range.after.as_deref(), range.limit + 1).await?;
         found.retain(|(id, _)| range.contains(id));
-        Ok(page_of(context, &host, &found, range.limit))
+        let invitations = invitations(context, &host, self.invited).await?;
+        Ok(page_of(context, &host, &found, range.limit, invitations.as_ref()))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
         format_page(page)
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        self.invited |= !cli_session.output.is_json;
         cli_session.print_all_pages(self, |list, last| list.after = last.group.parse().ok())
     }
 }
@@ -145,6 +194,10 @@ pub struct SearchGroups {
     /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
+    /// Also count the people who are only invited. That reads all invitations. The text output always has them
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invited: bool,
 }
 
 impl Operation for SearchGroups {
@@ -164,7 +217,8 @@ impl Operation for SearchGroups {
         }
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         let found = context.search_groups(&host, &self.text).await?;
-        Ok(page_of(context, &host, &found, SEARCH_RESULTS_MAX))
+        let invitations = invitations(context, &host, self.invited).await?;
+        Ok(page_of(context, &host, &found, SEARCH_RESULTS_MAX, invitations.as_ref()))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
@@ -173,6 +227,10 @@ impl Operation for SearchGroups {
             lines.push("further groups match; search for a longer text".to_owned());
         }
         lines
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        invited_people::call_and_print(cli_session, self, |search| &mut search.invited)
     }
 }
 
@@ -264,7 +322,8 @@ impl Operation for ShowGroup {
             }
             members.extend(try_join_all(reads).await?);
         }
-        let entry = GroupEntry::new(context, &self.group, &stored.head);
+        let invitations = invitations(context, self.group.domain(), self.invited).await?;
+        let entry = GroupEntry::new(context, &self.group, &stored.head, invitations.as_ref());
         let mut warnings = Vec::new();
         if stored.head.excluded > 0 {
             warnings
@@ -278,10 +337,21 @@ impl Operation for ShowGroup {
         Ok(GroupDetails { entry, members, invited, pending: stored.pending().count(), warnings })
     }
 
-    fn format_output(
-        &self,
-        GroupDetails { entry, members, invited, pending, warnings }: &GroupDetails,
-    ) -> Vec<String> {
+    fn format_output(&self, details: &GroupDetails) -> Vec<String> {
+        details.lines(&NameTable::default())
+    }
+
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        self.invited |= !cli_session.output.is_json;
+        let details = cli_session.call(&self)?;
+        let names = NameTable::fetch(cli_session, details.members.iter().map(|member| member.jid.as_str()))?;
+        cli_session.output.print(&details, |details| details.lines(&names))
+    }
+}
+
+impl GroupDetails {
+    fn lines(&self, names: &NameTable) -> Vec<String> {
+        let Self { entry, members, invited, pending, warnings } = self;
         let mut lines = vec![
             format!("group: {}", entry.group),
             format!("name: {}", entry.name),
@@ -302,7 +372,7 @@ impl Operation for ShowGroup {
         lines.extend(
             (*pending > 0).then(|| format!("changes are pending for {}", plural(pending, "account"))),
         );
-        lines.push(format!("members: {}", entry.size));
+        lines.push(format!("members: {}", entry.size_text()));
         lines.extend(members.iter().map(|GroupMember { jid, name, missing, is_disabled, disabled }| {
             let name = name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
             let state = match disabled.as_ref().and_then(|disabled| disabled.cause) {
@@ -310,19 +380,16 @@ impl Operation for ShowGroup {
                 _ if *is_disabled => " (disabled)".to_owned(),
                 _ => String::new(),
             };
+            let person = names.suffix(jid);
             match missing {
-                0 => format!("  {jid}{name}{state}"),
+                0 => format!("  {jid}{name}{state}{person}"),
                 _ => format!(
-                    "  {jid}{name}{state}: the contact list is full, and lacks {}",
+                    "  {jid}{name}{state}{person}: the contact list is full, and lacks {}",
                     plural(missing, "member")
                 ),
             }
         }));
         lines.extend(invited_people::lines(invited));
         lines
-    }
-
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        invited_people::call_and_print(cli_session, self, |show| &mut show.invited)
     }
 }

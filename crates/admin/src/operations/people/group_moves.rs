@@ -12,14 +12,13 @@ use stentor_xmpp::BareJid;
 use tokio::sync::Mutex;
 
 use crate::audit::list_addresses;
-use crate::cli::{CliError, CliSession, plural};
+use crate::cli::plural;
 use crate::inputs::{AccountJid, GroupJid};
 use crate::limits::{GROUP_MOVES_RETRY_WINDOW, WALK_PAGE_SIZE};
 use crate::operations::shared::account_batch::{AccountBatchReport, SkippedAccount, accounts_target};
-use crate::operations::shared::consequences::check_warnings;
 use crate::operations::shared::group_membership::editable_group;
 use crate::operations::shared::invited_groups::GroupInvitations;
-use crate::operations::shared::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson, ids};
+use crate::people_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson, check_warnings, ids};
 use crate::registry::VERSION;
 use crate::tokens::digest;
 use crate::{
@@ -38,7 +37,7 @@ pub struct MoveGroupMembers {
     pub from: GroupJid,
     /// The group that they join
     pub to: GroupJid,
-    /// The accounts
+    /// The accounts, or the addresses of invited people
     #[arg(required = true)]
     pub members: Vec<AccountJid>,
     /// Change nothing if there is a warning, such as a restriction that begins
@@ -75,7 +74,13 @@ impl Operation for MoveGroupMembers {
         let source = editable_group(context, &self.from, domain).await?;
         let target = editable_group(context, &self.to, domain).await?;
         let mut report = AccountBatchReport::default();
-        let mut changes = Vec::new();
+        let in_domain = self.members.iter().filter(|member| member.domain() == domain);
+        let mut non_members: BTreeSet<&str> = in_domain.filter_map(|member| member.local()).collect();
+        non_members.retain(|local| source.member(local).is_none() && target.member(local).is_none());
+        let mut invitations = GroupInvitations::for_usernames(context, domain, &non_members).await?;
+        let invited_to_source = invitations.usernames_in(&self.from, &source.head);
+        let invited_to_target = invitations.usernames_in(&self.to, &target.head);
+        let mut changes = invitations.planned_changes(context, &[(&self.from.0, Some(&self.to.0))]).await?;
         for account in self.members.iter().map(|member| &member.0).collect::<BTreeSet<_>>() {
             let local = if account.domain() == domain { account.local().unwrap_or_default() } else { "" };
             if let Some(member) = source.member(local) {
@@ -85,17 +90,23 @@ impl Operation for MoveGroupMembers {
                     before: ids([&self.from.0]),
                     after: ids([&self.to.0]),
                 });
-            } else if target.member(local).is_none() {
+                report.changed += 1;
+            } else if invited_to_source.contains(local) {
+                *report.invited.get_or_insert(0) += 1;
+            } else if target.member(local).is_some() || invited_to_target.contains(local) {
+                report.unchanged += 1;
+            } else {
                 let reason = format!("it is not in the group {}", source.head.name);
                 report.skipped.push(SkippedAccount { jid: account.to_string(), reason });
-                continue;
             }
-            report.changed += 1;
         }
         let plan = GroupMemberPlan::new(context, domain, changes).await?;
         report.warnings = plan.warnings(context).await?;
         check_warnings(self.stop_on_warning, &report.warnings)?;
         plan.apply(context).await?;
+        if !invited_to_source.is_empty() {
+            invitations.replace_group(context, &self.from.0, Some(&self.to.0)).await?;
+        }
         Ok(report)
     }
 
@@ -103,8 +114,8 @@ impl Operation for MoveGroupMembers {
         report.lines("moved")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
@@ -255,7 +266,12 @@ impl Operation for MoveAllGroupMembers {
         // One move at a time, so that the progress says where a retry has to continue.
         for (from, to) in remaining {
             let step = async {
-                report.changed += context.group_head(from).await?.listed_size();
+                let source = context.group_head(from).await?;
+                report.changed += source.listed_size();
+                let invited = invitations.count_for(from.local().unwrap_or_default(), &source);
+                if invited > 0 {
+                    *report.invited.get_or_insert(0) += invited;
+                }
                 context.hide_room_history(to, &context.group_head(to).await?).await?;
                 plan_moves(context, domain, &[(from, to)], &invitations).await?.apply(context).await?;
                 invitations.replace_group(context, from, Some(to)).await
@@ -263,7 +279,7 @@ impl Operation for MoveAllGroupMembers {
             step.await.map_err(|error| {
                 let message =
                     format!("{from} was not moved: {error}. Repeat the same moves to continue from there");
-                ControlError { message, ..error }
+                error.with_message(message)
             })?;
             progress.done += 1;
             let value = serde_json::json!(progress).to_string();

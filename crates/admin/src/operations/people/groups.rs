@@ -12,10 +12,11 @@ use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
-use crate::operations::shared::consequences::{check_warnings, warnings_of};
-use crate::operations::shared::group_restrictions::{kept_restriction_warning, wait_for_restriction_of_all};
 use crate::operations::shared::invited_groups::GroupInvitations;
-use crate::operations::shared::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
+use crate::people_plan::{
+    GroupMemberPlan, PlannedGroupChange, PlannedPerson, check_warnings, kept_restriction_warning,
+    wait_for_restriction_of_all, warnings_of,
+};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -264,9 +265,8 @@ impl Operation for RemoveGroupMembers {
             let local =
                 if account.domain() == group.domain() { account.local().unwrap_or_default() } else { "" };
             let member = stored.member(local).ok_or_else(|| {
-                ControlError::not_found(format!(
-                    "{account} is not in {group}; nothing was changed; `stentor group show` lists the members"
-                ))
+                ControlError::not_found(format!("{account} is not in {group}; nothing was changed"))
+                    .with_hint("`stentor group show` lists the members")
             })?;
             leaving.push(PlannedGroupChange::leaving(member.to_new_member(local), group));
         }
@@ -464,7 +464,8 @@ impl Operation for DeleteGroup {
         if let Some(invitations) = &mut invitations {
             invitations.replace_group(context, &self.group, None).await?;
         }
-        context.change_group(&self.group, self.force && stored.head.is_directory, GroupEdit::Delete).await?;
+        let is_directory = self.force && stored.head.is_directory || stored.head.is_dormant;
+        context.change_group(&self.group, is_directory, GroupEdit::Delete).await?;
         context.set_joined_by_new_accounts(&self.group, false).await?;
         Ok(Done { done: true, warnings })
     }

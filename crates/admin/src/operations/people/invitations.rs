@@ -309,9 +309,8 @@ impl InvitePerson {
         let wanted = named.or(of_contact).or(of_group).or(caller.domain.as_deref()).unwrap_or(&first);
         let host = hosts.domains.host(wanted).and_then(|served| config.host_config(served.host));
         let host = host.ok_or_else(|| {
-            ControlError::not_found(format!(
-                "{wanted} is not served here; `stentor domain list` shows the domains"
-            ))
+            ControlError::not_found(format!("{wanted} is not served here"))
+                .with_hint("`stentor domain list` shows the domains")
         })?;
         context.require_open(wanted)?;
         let is_open = host.registration != RegistrationPolicy::Off;

@@ -22,7 +22,7 @@ const DISPLAYED_MAX: usize = 20;
 /// Sync a domain's accounts and groups with its LDAP directory now
 ///
 /// The server also syncs automatically, every `recheck_seconds`. A sync creates, disables and enables
-/// accounts, but never deletes an account.
+/// accounts, but never deletes an account or a group.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SyncLdap {
@@ -32,8 +32,8 @@ pub struct SyncLdap {
     #[arg(long)]
     #[serde(default)]
     pub dry_run: bool,
-    /// Allow disabling more accounts than `disable_percent_max`, and accept a result in which all groups are
-    /// empty
+    /// Accept a result that lacks more accounts or groups than `disable_percent_max`, or in which all groups
+    /// are empty
     #[arg(long)]
     #[serde(default)]
     pub force: bool,
@@ -100,7 +100,8 @@ impl Operation for ShowLdapStatus {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<LdapSyncReport> {
         gate(context, &self.domain)?;
-        let none = || ControlError::not_found("no sync has finished yet; `stentor ldap sync` runs one");
+        let none =
+            || ControlError::not_found("no sync has finished yet").with_hint("`stentor ldap sync` runs one");
         LdapSyncReport::load_last(context, &self.domain)
             .await?
             .map(|report| redact_report(report, caller))
@@ -137,9 +138,8 @@ impl Operation for RelinkLdapAccount {
         let domain = self.jid.domain();
         let gate = gate(context, domain)?;
         if context.providers.external_state(jid).await?.is_none() {
-            return Err(ControlError::not_found(format!(
-                "there is no account {jid}; `stentor user list` shows the accounts"
-            )));
+            return Err(ControlError::not_found(format!("there is no account {jid}"))
+                .with_hint("`stentor user list` shows the accounts"));
         }
         let status =
             gate.account_status(jid.local().unwrap_or_default(), domain, &mut LoginTrace::default()).await;
@@ -205,7 +205,7 @@ fn lines(report: &LdapSyncReport) -> Vec<String> {
         ("disabled", &report.disabled),
         ("groups", &report.groups),
         ("groups changed", &report.groups_changed),
-        ("groups removed", &report.groups_removed),
+        ("groups missing", &report.groups_removed),
         ("problems", &report.problems),
     ] {
         if names.count > 0 {
@@ -215,6 +215,7 @@ fn lines(report: &LdapSyncReport) -> Vec<String> {
             lines.extend((more > 0).then(|| format!("  and {more} more")));
         }
     }
+    lines.extend(report.warnings.iter().map(|warning| line("warning", warning)));
     lines.extend(report.error.iter().map(|error| line("error", error)));
     lines
 }

@@ -71,8 +71,9 @@ impl Operation for ResetPassword {
         let web = &context.config().web;
         if web.listen.is_empty() {
             let message = "a reset link needs the web pages, but web.listen is empty, so set it and restart \
-                     the server; `stentor user passwd` sets a password directly";
-            return Err(ControlError::not_configured(message));
+                     the server";
+            return Err(ControlError::not_configured(message)
+                .with_hint("`stentor user passwd` sets a password directly"));
         }
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(ControlError::unexpected)?;

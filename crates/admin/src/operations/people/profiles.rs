@@ -6,16 +6,19 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::account_model::profile::{AVATAR_DATA_NODE, NICK_NODE};
+use stentor_entity_core::mutes::MuteScope;
 use stentor_entity_core::protocol::names::AssignName;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::VCARD;
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use crate::cli::table;
+use super::person_names::{NameTable, PersonNames};
+use crate::cli::{CliError, CliSession, table};
 use crate::inputs::AccountJid;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, WALK_PAGE_SIZE};
 use crate::operations::programs::sending::validate_text;
 use crate::operations::shared::invited_people::ROLE_FOR_NAMES;
+use crate::operations::shared::mutes;
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -45,6 +48,10 @@ pub struct ProfileEntry {
     pub jid: String,
     /// The account's full name, followed by its nickname if that differs.
     pub name: Option<String>,
+    /// The name that an administrator has given, and the person's own.
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub names: PersonNames,
     /// The SHA-1 of its picture, if it has one.
     pub picture_hash: Option<String>,
 }
@@ -74,6 +81,7 @@ impl Operation for ListProfiles {
                 entries.push(ProfileEntry {
                     jid: account.to_string(),
                     name: profile.name(),
+                    names: PersonNames::new(&profile),
                     picture_hash: profile.picture_hash,
                 });
             }
@@ -83,7 +91,7 @@ impl Operation for ListProfiles {
 
     fn format_output(&self, entries: &Self::Output) -> Vec<String> {
         let row = |entry: &ProfileEntry| {
-            vec![entry.jid.clone(), entry.name.clone().unwrap_or_else(|| "-".to_owned())]
+            vec![entry.jid.clone(), entry.names.label().unwrap_or_else(|| "-".to_owned())]
         };
         table(&["ACCOUNT", "NAME"], &entries.iter().map(row).collect::<Vec<_>>())
     }
@@ -135,6 +143,14 @@ impl Operation for ShowProfile {
             format!("picture: {}", shown(&profile.picture_type)),
         ]
     }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let profile = cli_session.call(&self)?;
+        let names = NameTable::fetch(cli_session, [self.jid.as_str()])?;
+        let mut lines = self.format_output(&profile);
+        lines.extend(names.assigned_name(self.jid.as_str()).map(|name| format!("assigned name: {name}")));
+        cli_session.output.print(&profile, |_| lines)
+    }
 }
 
 /// Change an account's name or picture. Its contacts see the change
@@ -162,6 +178,10 @@ impl Operation for ChangeProfile {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+        let is_by_owner = matches!(caller.identity, CallerIdentity::Owner(_));
+        if is_by_owner && let Some(mute) = mutes::read(context, &self.jid, None).await? {
+            return Err(ControlError::forbidden(mute.explanation(MuteScope::Account)));
+        }
         let old = card(context, &self.jid).await?;
         // A full name that differs from the displayed name is a field of its own, which a new name does not replace.
         let keeps_full_name = match (self.name.as_deref(), card_text(&old, "FN")) {
@@ -198,7 +218,6 @@ impl Operation for ChangeProfile {
             context
                 .request_as((&self.jid, None), IqType::Set, &item.open("nick", NICK_NODE).text(name).build())
                 .await?;
-            let is_by_owner = matches!(caller.identity, CallerIdentity::Owner(_));
             if !is_by_owner {
                 context.send_request(&self.jid, AssignName { name: Some(name.clone()) }).await?;
             }

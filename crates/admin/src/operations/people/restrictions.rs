@@ -7,15 +7,14 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::FormatChange;
+use stentor_entity_core::groups::GroupEdit;
 use stentor_entity_core::protocol::groups::KeepRestriction;
 use stentor_xmpp::BareJid;
 
-use crate::cli::{CliError, CliSession};
+use crate::groups::{group_address, poll_until};
 use crate::inputs::AccountJid;
 use crate::limits::{RESTRICTION_UPDATE_TIMEOUT, WALK_PAGE_SIZE};
 use crate::operations::shared::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
-use crate::operations::shared::group_membership::{existing_group, poll_until};
-use crate::operations::shared::group_names::group_address;
 use crate::operations::shared::invited_groups::GroupInvitations;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -50,9 +49,9 @@ impl Operation for UnrestrictUsers {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let invited = &unrestrict_invited(context, &batch.accounts).await?;
         let lift = |account: AccountJid| async move {
-            if invited.contains(&account.0) { Ok(()) } else { unrestrict(context, account.0).await }
+            if invited.contains(&account.0) { Ok(true) } else { unrestrict(context, account.0).await }
         };
-        batch.step(lift).await?;
+        batch.change(lift).await?;
         batch.finish(Vec::new())
     }
 
@@ -60,8 +59,8 @@ impl Operation for UnrestrictUsers {
         report.lines("lifted the restriction of")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
@@ -88,17 +87,25 @@ async fn unrestrict_invited(
     Ok(lifted)
 }
 
-pub(super) async fn unrestrict(context: &AdminContext, account: BareJid) -> OperationResult<()> {
+/// Lifts the restriction that an account keeps from a former group. Returns false if it had none.
+async fn unrestrict(context: &AdminContext, account: BareJid) -> OperationResult<bool> {
     let username = account.local().unwrap_or_default();
+    let mut dormant = Vec::new();
     for id in context.group_memberships(&account).await?.restricting_groups() {
         let group = group_address(id, account.domain())?;
-        let stored = existing_group(context, &group).await?.unwrap_or_default();
-        if stored.head.is_restricted && stored.member(username).is_some() {
+        let stored = context.existing_group(&group).await?.unwrap_or_default();
+        if stored.head.is_dormant {
+            dormant.push(group);
+        } else if stored.head.is_restricted && stored.member(username).is_some() {
             return Err(ControlError::refused(format!(
                 "{account} is in the restricted group “{}”; remove the account from it first",
                 stored.head.name
             )));
         }
+    }
+    // The directory no longer has these groups, so nobody can remove the account there.
+    for group in dormant {
+        context.change_group(&group, true, GroupEdit::Remove(vec![username.to_owned()])).await?;
     }
     // An account that learns only afterwards that it has left a restricted group would be restricted again.
     let has_left_all =
@@ -108,5 +115,7 @@ pub(super) async fn unrestrict(context: &AdminContext, account: BareJid) -> Oper
             "the last change of its groups has not reached {account} yet; try again in a moment"
         )));
     }
-    context.send_request(&account, KeepRestriction { is_kept: false }).await
+    let was_kept = context.group_memberships(&account).await?.keeps_restriction();
+    context.send_request(&account, KeepRestriction { is_kept: false }).await?;
+    Ok(was_kept)
 }

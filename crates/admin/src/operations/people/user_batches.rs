@@ -5,10 +5,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::users;
-use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause, cause_parser};
-use crate::limits::BATCH_REASON_BYTES_MAX;
-use crate::operations::shared::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
+use crate::operations::shared::account_batch::{
+    AccountBatch, AccountBatchReport, accounts_target, validate_reason,
+};
 use crate::operations::shared::room_owners;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -44,21 +44,22 @@ impl Operation for DisableUsers {
         accounts_target(&self.accounts)
     }
 
-    /// The input may be large, but each account stores the reason.
     fn validate(&self) -> OperationResult<()> {
-        if self.reason.as_ref().is_some_and(|reason| reason.len() > BATCH_REASON_BYTES_MAX) {
-            return Err(ControlError::bad_request(format!(
-                "the reason can have at most {BATCH_REASON_BYTES_MAX} bytes"
-            )));
-        }
-        Ok(())
+        validate_reason(self.reason.as_deref())
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
-        let cause = self.cause.or(Some(DisableCause::Left));
-        let disable = |jid| users::DisableUser { jid, cause, reason: self.reason.clone(), force: false };
-        batch.step(|jid| disable(jid).run(context, caller)).await?;
+        let cause = self.cause.unwrap_or(DisableCause::Left);
+        let reason = &self.reason;
+        let disable = |jid: AccountJid| async move {
+            let before = context.disabled_record(&jid).await?;
+            users::DisableUser { jid, cause: Some(cause), reason: reason.clone(), force: false }
+                .run(context, caller)
+                .await?;
+            Ok(before.is_none_or(|record| !record.has_cause(cause)))
+        };
+        batch.change(disable).await?;
         batch.finish(Vec::new())
     }
 
@@ -66,8 +67,8 @@ impl Operation for DisableUsers {
         report.lines("disabled")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
@@ -102,7 +103,7 @@ impl Operation for DeleteUsers {
         report.lines("deleted")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }

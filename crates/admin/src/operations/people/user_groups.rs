@@ -9,11 +9,10 @@ use stentor_xmpp::BareJid;
 
 use crate::audit::list_addresses;
 use crate::inputs::{AccountJid, GroupJid};
-use crate::operations::shared::consequences::check_warnings;
 use crate::operations::shared::group_membership::{
-    existing_group, groups_of, groups_to_join, has_chosen_members, wait_for_groups,
+    groups_of, groups_to_join, has_chosen_members, wait_for_groups,
 };
-use crate::operations::shared::member_plan::plan_for_account;
+use crate::people_plan::{check_warnings, plan_for_account};
 use crate::{
     AdminContext, AdminRole, Caller, Done, Operation, OperationEffect, OperationMetadata, OperationResult,
     OperationTarget,
@@ -54,7 +53,7 @@ impl Operation for SetUserGroups {
         let joining = groups_to_join(context, wanted.difference(&current).cloned().collect(), domain).await?;
         let mut left = Vec::new();
         for group in current.difference(&wanted) {
-            if existing_group(context, group).await?.is_some_and(|stored| has_chosen_members(&stored.head)) {
+            if context.existing_group(group).await?.is_some_and(|stored| has_chosen_members(&stored.head)) {
                 left.push(group.clone());
             }
         }

@@ -3,37 +3,36 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_auth::{HashAlgorithm, KnownClient};
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
+use stentor_auth::HashAlgorithm;
+use stentor_engine::{CommandReply, EntityCommand, SessionInfo};
+use stentor_entity_core::account_model::{DisabledRecord, is_online};
 use stentor_runtime::RuntimeHandle;
 use stentor_store::RowOwner;
 use stentor_xmpp::BareJid;
 
 use super::devices::age;
-use super::sessions::{self, SessionEntry, format_sessions};
+use super::person_names::{NameTable, PersonNames};
+use super::sessions::{self, SessionEntry, WAITING_TO_RESUME, format_sessions};
 use super::user_selection::{AccountFilter, check_search_text, matching_members, search_target};
 use super::user_trash::DeletedAccount;
 use crate::cli::{CliError, CliSession, duration, table};
-use crate::inputs::{AccountJid, DisableCause, DomainInput, GroupJid};
-use crate::limits::SEARCH_RESULTS_MAX;
+use crate::inputs::{AccountJid, DisableCause, DomainInput, GroupJid, TimeInput};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_RESULTS_MAX};
 use crate::name_index::NameMatches;
+use crate::operations::shared::account_state::{AccountState, CreationPeriod, creation_time};
 use crate::operations::shared::invited_people::{self, InvitedPerson};
+use crate::operations::shared::mutes::{self, MuteEntry};
 use crate::range::AddressRange;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget, ResultPage, members,
 };
 
-/// The record of the last logout (XEP-0012), in the collection `state`.
-const LAST_LOGOUT_RECORD: &str = "last";
-/// More devices than an account can have.
-const DEVICES_MAX: u32 = 1_000;
-
 /// List the accounts
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListUsers {
     /// List only the accounts of this domain
@@ -42,6 +41,15 @@ pub struct ListUsers {
     /// List only the addresses that begin with this text
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
+    /// List only the accounts that were created since this time, such as 2h or 2026-01-31T12:00:00Z. That leaves
+    /// out those whose time is unknown, such as imported ones
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_since: Option<TimeInput>,
+    /// List only the accounts that were created before this time. That leaves out those whose time is unknown
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_before: Option<TimeInput>,
     /// The maximum number of entries per page, up to 500
     #[arg(skip)]
     pub limit: Option<u16>,
@@ -55,11 +63,18 @@ pub struct ListUsers {
 pub struct UserEntry {
     /// The account's address.
     pub jid: String,
-    /// The person's name. Present only in search results, and only if the account has a name.
+    /// The name in the person's profile. Present only in search results, and only if the account has a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The account's bound sessions. Zero if they are not known.
+    /// The name that an administrator has given, and the person's own. Present only in search results.
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub names: PersonNames,
+    /// The account's sessions, with those that wait to be resumed. Zero if they are not known.
     pub sessions: u64,
+    /// True if a client is connected.
+    #[serde(default)]
+    pub is_online: bool,
     /// True if the cluster member that serves the account did not respond. Omitted otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sessions_unknown: bool,
@@ -69,22 +84,37 @@ pub struct UserEntry {
     /// Why the account is disabled. Omitted if it is not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<DisabledEntry>,
-    /// Seconds since the last login or logout. Zero while the account has a session. `null` if unknown.
+    /// Seconds since the last login or logout. Zero while the account is online. `null` if unknown.
     #[serde(default)]
     pub seen_seconds: Option<u64>,
+    /// When the account was created (RFC 3339). `null` if that is unknown, as for an imported account.
+    #[serde(default)]
+    pub created: Option<String>,
+}
+
+impl ListUsers {
+    fn period(&self) -> CreationPeriod {
+        CreationPeriod { since: self.created_since, before: self.created_before }
+    }
 }
 
 impl Operation for ListUsers {
+    // A page of a period may have to read all accounts.
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads);
+        OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads).long_running();
     type Output = ResultPage<UserEntry>;
 
     fn target(&self) -> OperationTarget {
         OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
+    fn validate(&self) -> OperationResult<()> {
+        self.period().validate()
+    }
+
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let administration = &context.administration;
+        let period = self.period();
         let host = self.host.map(|host| host.0).or_else(|| caller.domain.clone());
         if let Some(host) = &host {
             context.require_served(host)?;
@@ -95,11 +125,13 @@ impl Operation for ListUsers {
         });
         let mut after = range.after.clone();
         let mut listed = Vec::new();
-        // Deleted accounts are left out, so one page of the index may not fill the page of the list.
+        let page_size = if period.is_bounded() { CONTROL_PAGE_ENTRIES_MAX } else { range.limit };
+        // Some accounts are left out, so one page of the index may not fill the page of the list.
         loop {
-            let (accounts, has_more) = index_page(administration, list.clone(), &range, after).await?;
+            let (accounts, has_more) =
+                index_page(administration, list.clone(), &range, after, page_size).await?;
             after = accounts.last().map(BareJid::to_string);
-            listed.extend(entries(administration, accounts).await?);
+            listed.extend(entries(context, accounts, period).await?);
             if !has_more || after.is_none() || listed.len() >= range.limit {
                 let has_more = has_more || listed.len() > range.limit;
                 listed.truncate(range.limit);
@@ -109,13 +141,38 @@ impl Operation for ListUsers {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        user_table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &page.entries, user_row)
+        list_lines(&page.entries, self.period(), &NameTable::default())
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session
-            .print_all_pages(self, |list, last| list.after = BareJid::parse(&last.jid).ok().map(AccountJid))
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let users =
+            cli_session.fetch_all_pages(&mut self, |list, last| list.after = last.jid.parse().ok())?;
+        let names = NameTable::fetch(cli_session, users.iter().map(|user| user.jid.as_str()))?;
+        cli_session.output.print(&users, |users| list_lines(users, self.period(), &names))
     }
+}
+
+/// The table of `user list`. It has the times of creation if `period` selects by them, and a column of names if somebody
+/// has one.
+fn list_lines(users: &[UserEntry], period: CreationPeriod, names: &NameTable) -> Vec<String> {
+    let has_names = users.iter().any(|user| names.label(&user.jid).is_some());
+    let mut columns = vec!["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"];
+    if period.is_bounded() {
+        columns.push("CREATED");
+    }
+    if has_names {
+        columns.push("NAME");
+    }
+    user_table(&columns, users, |user| {
+        let mut row = user_row(user);
+        if period.is_bounded() {
+            row.push(user.created.clone().unwrap_or_default());
+        }
+        if has_names {
+            row.push(names.label(&user.jid).unwrap_or_else(|| "-".to_owned()));
+        }
+        row
+    })
 }
 
 /// The accounts of a range that follow `after`, and whether there are more.
@@ -124,10 +181,10 @@ async fn index_page(
     list: stentor_store::OwnerList,
     range: &AddressRange,
     after: Option<String>,
+    limit: usize,
 ) -> OperationResult<(Vec<BareJid>, bool)> {
     let after = after.map(|address| list.position(RowOwner { kind: b'u', address: address.as_str().into() }));
     let store = administration.store().clone();
-    let limit = range.limit;
     let index_entries =
         tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
     let index_entries = index_entries.map_err(ControlError::unexpected)?.map_err(ControlError::unexpected)?;
@@ -139,76 +196,69 @@ async fn index_page(
     Ok((owners.take(limit).filter_map(|owner| BareJid::parse(&owner.address).ok()).collect(), has_more))
 }
 
-/// Builds the list entries of these accounts, except the deleted ones.
-async fn entries(administration: &RuntimeHandle, accounts: Vec<BareJid>) -> OperationResult<Vec<UserEntry>> {
-    let sessions = members::count_sessions(administration, &accounts).await;
-    // Run all queries concurrently, so that the store can serve many of them with one statement.
-    let read = |(jid, sessions)| {
-        let administration = administration.clone();
-        tokio::spawn(async move { entry(&administration, jid, sessions).await })
-    };
-    let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
-    let mut entries = Vec::with_capacity(reading.len());
-    for entry in reading {
-        entries.extend(entry.await.map_err(ControlError::unexpected)??);
+/// Builds the list entries of those of these accounts that were created in `period`, except the deleted ones.
+async fn entries(
+    context: &AdminContext,
+    accounts: Vec<BareJid>,
+    period: CreationPeriod,
+) -> OperationResult<Vec<UserEntry>> {
+    // The queries run concurrently, so that the store can serve many of them with one statement.
+    let times = try_join_all(accounts.iter().map(|account| creation_time(context, account))).await?;
+    let matching = accounts.into_iter().zip(times).filter(|(_, created)| period.contains(*created));
+    let (accounts, times): (Vec<_>, Vec<_>) = matching.unzip();
+    let sessions = members::sessions(&context.administration, &accounts).await;
+    let states = try_join_all(accounts.iter().map(|account| AccountState::read(context, account))).await?;
+    let mut entries = Vec::with_capacity(accounts.len());
+    for (((account, created), sessions), state) in accounts.iter().zip(times).zip(sessions).zip(states) {
+        entries.extend(state.map(|state| entry(account, created, sessions, state)));
     }
     Ok(entries)
 }
 
-/// Builds the list entry of an account. `sessions` is its session count, if known. The rest is read from the store,
-/// so that listing does not load any account. `None` for a deleted account.
-async fn entry(
-    runtime_handle: &RuntimeHandle,
-    jid: BareJid,
-    sessions: Option<u64>,
-) -> OperationResult<Option<UserEntry>> {
-    let state = |key: &str| StoreQuery::Record { collection: collection::STATE, key: key.into() };
-    let devices = StoreQuery::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
-    let query_result = runtime_handle
-        .read(EntityKey::User(jid.clone()), vec![state(DISABLED), state(LAST_LOGOUT_RECORD), devices])
-        .await;
-    let [QueryResult::Record(disabled), QueryResult::Record(last), QueryResult::Records(devices)] =
-        query_result.as_slice()
-    else {
-        return Err(ControlError::internal(format!(
-            "the store could not read {jid}; see the server's log for the reason"
-        )));
-    };
-    let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
-    if disabled.as_ref().is_some_and(|record| record.deletion.is_some()) {
-        return Ok(None);
-    }
-    let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
-    let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
-    let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
-    let now = AdminContext::now();
+/// Builds the list entry of an account. `sessions` is `None` if they are not known.
+fn entry(
+    account: &BareJid,
+    created: Option<u64>,
+    sessions: Option<Vec<SessionInfo>>,
+    state: AccountState,
+) -> UserEntry {
     let is_sessions_unknown = sessions.is_none();
     let sessions = sessions.unwrap_or_default();
-    let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
-    Ok(Some(UserEntry {
-        jid: jid.to_string(),
+    let is_online = is_online(&sessions);
+    let seen = sessions.iter().map(|session| session.since).chain(state.seen).max();
+    UserEntry {
+        jid: account.to_string(),
         name: None,
-        sessions,
+        names: PersonNames::default(),
+        sessions: sessions.len() as u64,
+        is_online,
         is_sessions_unknown,
-        is_disabled: disabled.is_some(),
-        disabled: disabled.map(DisabledEntry::from),
-        seen_seconds,
-    }))
+        is_disabled: state.disabled.is_some(),
+        disabled: state.disabled.map(DisabledEntry::from),
+        seen_seconds: if is_online { Some(0) } else { seen.map(age) },
+        created: created.map(AdminContext::timestamp),
+    }
 }
 
 fn user_row(user: &UserEntry) -> Vec<String> {
     let state = if user.is_disabled { "disabled" } else { "enabled" };
     let seen = match user.seen_seconds {
-        _ if user.sessions > 0 => "now".to_owned(),
+        _ if user.is_online => "now".to_owned(),
         Some(seconds) => format!("{} ago", duration(seconds)),
         None => "-".to_owned(),
     };
-    let sessions = if user.is_sessions_unknown { "?".to_owned() } else { user.sessions.to_string() };
+    let sessions = if user.is_sessions_unknown {
+        "?".to_owned()
+    } else if user.sessions > 0 && !user.is_online {
+        format!("{}, {WAITING_TO_RESUME}", user.sessions)
+    } else {
+        user.sessions.to_string()
+    };
     vec![user.jid.clone(), sessions, state.to_owned(), seen]
 }
 
 /// The table of these accounts. If one is suspended or banned, a last column says why each is disabled.
-fn user_table(columns: &[&str], users: &[UserEntry], row: fn(&UserEntry) -> Vec<String>) -> Vec<String> {
+fn user_table(columns: &[&str], users: &[UserEntry], row: impl Fn(&UserEntry) -> Vec<String>) -> Vec<String> {
     let mut columns = columns.to_vec();
     let mut rows: Vec<_> = users.iter().map(row).collect();
     let causes: Vec<Option<DisableCause>> = users.iter().map(|user| user.disabled.as_ref()?.cause).collect();
@@ -269,13 +319,13 @@ impl SearchUsers {
         host: Option<&str>,
     ) -> OperationResult<NameMatches> {
         let after = self.after.as_deref();
-        let filter = AccountFilter { text: &self.text, is_only_disabled: false };
+        let filter = AccountFilter { text: &self.text, ..AccountFilter::default() };
         let members = matching_members(context, group, host, filter, after, SEARCH_RESULTS_MAX).await?;
         let is_truncated = members.len() > SEARCH_RESULTS_MAX;
         let mut accounts = Vec::new();
         for account in members.into_iter().take(SEARCH_RESULTS_MAX).map(|member| member.jid) {
-            let name = context.profile_summary(&account).await?.and_then(|profile| profile.name());
-            accounts.push((account, name));
+            let profile = context.profile_summary(&account).await?.unwrap_or_default();
+            accounts.push((account, profile));
         }
         Ok(NameMatches { accounts, is_truncated, is_indexing: false })
     }
@@ -298,12 +348,14 @@ impl Operation for SearchUsers {
             Some(group) => self.search_group(context, group, host.as_deref()).await?,
             None => context.search_names(&self.text, host.as_deref(), SEARCH_RESULTS_MAX).await?,
         };
-        let mut names: BTreeMap<String, Option<String>> =
-            accounts.iter().map(|(account, name)| (account.to_string(), name.clone())).collect();
+        let profiles: BTreeMap<String, _> =
+            accounts.iter().map(|(account, profile)| (account.to_string(), profile.clone())).collect();
         let accounts = accounts.into_iter().map(|(account, _)| account).collect();
-        let mut entries = entries(&context.administration, accounts).await?;
+        let mut entries = entries(context, accounts, CreationPeriod::default()).await?;
         for entry in &mut entries {
-            entry.name = names.remove(&entry.jid).flatten();
+            let Some(profile) = profiles.get(&entry.jid) else { continue };
+            entry.name = profile.name();
+            entry.names = PersonNames::new(profile);
         }
         let has_more = is_truncated && self.group.is_some();
         let mut invited = Vec::new();
@@ -319,7 +371,7 @@ impl Operation for SearchUsers {
     fn format_output(&self, matches: &UserMatches) -> Vec<String> {
         let named_row = |user: &UserEntry| {
             let mut row = user_row(user);
-            row.insert(1, user.name.clone().unwrap_or_else(|| "-".to_owned()));
+            row.insert(1, user.names.label().unwrap_or_else(|| "-".to_owned()));
             row
         };
         let mut lines =
@@ -352,9 +404,15 @@ pub struct ShowUser {
 pub struct UserDetails {
     /// The account's address.
     pub jid: String,
+    /// When the account was created (RFC 3339). `null` if that is unknown, as for an imported account.
+    #[serde(default)]
+    pub created: Option<String>,
     /// Set if the account is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<DisabledEntry>,
+    /// Set while the account is muted everywhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub muted: Option<MuteEntry>,
     /// Set if the account is deleted, and can still be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted: Option<DeletedAccount>,
@@ -367,7 +425,10 @@ pub struct UserDetails {
     pub contacts: u64,
     /// The number of offline messages.
     pub offline_messages: u64,
-    /// The account's bound sessions.
+    /// True if a client is connected.
+    #[serde(default)]
+    pub is_online: bool,
+    /// The account's sessions, with those that wait to be resumed.
     pub sessions: Vec<SessionEntry>,
 }
 
@@ -433,12 +494,10 @@ impl Operation for ShowUser {
         let CommandReply::Account { contacts, waiting } =
             invited_people::explain_missing(context, &jid, reply).await?
         else {
-            return Err(ControlError::not_found(format!(
-                "there is no account {jid}; `stentor user list` shows the accounts"
-            )));
+            return Err(ControlError::not_found(format!("there is no account {jid}"))
+                .with_hint("`stentor user list` shows the accounts"));
         };
-        let sessions =
-            sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();
+        let sessions = sessions::account_sessions(context, &jid).await?;
         let disabled = context.disabled_record(&jid).await?;
         let deletion = disabled.as_ref().and_then(|record| record.deletion);
         let deleted = deletion.map(|deletion| DeletedAccount::new(&jid, deletion));
@@ -450,19 +509,23 @@ impl Operation for ShowUser {
         };
         Ok(UserDetails {
             jid: jid.to_string(),
+            created: creation_time(context, &jid).await?.map(AdminContext::timestamp),
             disabled: disabled.map(DisabledEntry::from),
+            muted: mutes::find(context, &jid, None).await?,
             deleted,
-            keeps_restriction: context.group_memberships(&jid).await?.keeps_restriction(),
+            keeps_restriction: context.group_memberships(&jid).await?.has_former_restriction(),
             mechanisms,
             contacts,
             offline_messages: waiting,
-            sessions,
+            is_online: is_online(&sessions),
+            sessions: sessions.iter().map(SessionEntry::from_info).collect(),
         })
     }
 
     fn format_output(&self, user: &UserDetails) -> Vec<String> {
         let mut lines = vec![
             format!("account:           {}", user.jid),
+            format!("created:           {}", user.created.as_deref().unwrap_or("unknown")),
             format!("mechanisms:        {}", user.mechanisms.join(", ")),
             format!("contacts:          {}", user.contacts),
             format!("offline messages:  {}", user.offline_messages),
@@ -474,6 +537,7 @@ impl Operation for ShowUser {
             lines.extend(disabled.cause.map(|cause| format!("cause:             {cause}")));
             lines.extend(disabled.describe_others().map(|other| format!("also:              {other}")));
         }
+        lines.extend(user.muted.iter().map(|mute| format!("muted:             {}", mute.describe())));
         if user.keeps_restriction {
             lines.push("restricted:        by a former group".to_owned());
         }
@@ -487,6 +551,16 @@ impl Operation for ShowUser {
             lines.extend(format_sessions(&user.sessions).into_iter().map(|line| format!("  {line}")));
         }
         lines
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let user = cli_session.call(&self)?;
+        let names = NameTable::fetch(cli_session, [user.jid.as_str()])?;
+        let mut lines = self.format_output(&user);
+        if let Some(name) = names.label(&user.jid) {
+            lines.insert(1, format!("name:              {name}"));
+        }
+        cli_session.output.print(&user, |_| lines)
     }
 }
 

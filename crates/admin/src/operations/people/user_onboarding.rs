@@ -9,7 +9,8 @@ use super::{profiles, users};
 use crate::cli::{CliError, CliSession};
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, DomainInput, GroupJid, PasswordInput, accented_username_for, username_for};
-use crate::operations::shared::{group_membership, member_plan};
+use crate::operations::shared::group_membership;
+use crate::people_plan::plan_for_account;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -116,15 +117,14 @@ impl Operation for OnboardUser {
             .run(context, caller)
             .await?;
         let incomplete = |error: ControlError| {
-            let message = format!("the account {jid} is created, but check its name and its groups: {error}");
-            ControlError { message, ..error }
+            error.with_context(format!("the account {jid} is created, but check its name and its groups"))
         };
         let name = Some(self.name.trim().to_owned());
         profiles::ChangeProfile { jid: jid.clone(), name, picture: None }
             .run(context, caller)
             .await
             .map_err(incomplete)?;
-        let plan = member_plan::plan_for_account(context, &jid, &groups, &[]).await.map_err(incomplete)?;
+        let plan = plan_for_account(context, &jid, &groups, &[]).await.map_err(incomplete)?;
         let mut warnings = plan.size_warnings();
         plan.apply(context).await.map_err(incomplete)?;
         group_membership::wait_for_groups(context, &jid, &groups, &[]).await.map_err(incomplete)?;

@@ -1,4 +1,4 @@
-//! `stentor user select`: all accounts that match a search or are in a group, as the input of another operation.
+//! `stentor user select`: all accounts that match a search, a group or a period, as the input of another operation.
 //!
 //! It reads the accounts themselves. The index of names can lag behind, and its results are cut.
 
@@ -13,17 +13,18 @@ use stentor_entity_core::groups::GroupMemberState;
 use stentor_xmpp::{BareJid, is_guest};
 
 use super::user_list::DisabledEntry;
-use crate::inputs::{AccountJid, DomainInput, GroupJid};
+use crate::inputs::{AccountJid, DomainInput, GroupJid, TimeInput};
 use crate::limits::{SEARCH_CHARS_MAX, SELECTED_ACCOUNTS_MAX, WALK_PAGE_SIZE};
 use crate::operations::shared::account_lookup::exists;
+use crate::operations::shared::account_state::{CreationPeriod, creation_time};
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
-/// List the addresses of all accounts that match a search or are in a group
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+/// List the addresses of all accounts that match a search, are in a group, or were created in a period
+#[derive(Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SelectUsers {
     /// Select only the accounts that have this text in their name or address
@@ -39,6 +40,15 @@ pub struct SelectUsers {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
+    /// Select only the accounts that were created since this time, such as 2h or 2026-01-31T12:00:00Z. That leaves
+    /// out those whose time is unknown, such as imported ones
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_since: Option<TimeInput>,
+    /// Select only the accounts that were created before this time. That leaves out those whose time is unknown
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_before: Option<TimeInput>,
     /// Select only among these accounts
     #[arg(skip)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -53,12 +63,23 @@ pub struct AccountSelection {
     /// Why each of the disabled ones is disabled, by its address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disabled: BTreeMap<String, DisabledEntry>,
+    /// In a selection by the time of creation: when each account was created (RFC 3339), by its address.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub created: BTreeMap<String, String>,
 }
 
 /// An account that a filter has passed, and its record if it is disabled.
 pub(super) struct SelectedAccount {
     pub(crate) jid: BareJid,
     disabled: Option<DisabledRecord>,
+    /// The time of its creation, if the filter has needed it.
+    created: Option<u64>,
+}
+
+impl SelectUsers {
+    fn period(&self) -> CreationPeriod {
+        CreationPeriod { since: self.created_since, before: self.created_before }
+    }
 }
 
 impl Operation for SelectUsers {
@@ -81,6 +102,7 @@ impl Operation for SelectUsers {
                 "select among accounts, or by a group or a domain, but not both",
             ));
         }
+        self.period().validate()?;
         check_search_text(self.search.as_deref().unwrap_or_default())
     }
 
@@ -89,6 +111,7 @@ impl Operation for SelectUsers {
         let filter = AccountFilter {
             text: self.search.as_deref().unwrap_or_default(),
             is_only_disabled: self.disabled,
+            period: self.period(),
         };
         let selected = match &self.group {
             Some(group) => {
@@ -98,10 +121,14 @@ impl Operation for SelectUsers {
             None => matching_listed(context, &self.among, filter).await?,
         };
         let accounts = selected.iter().map(|account| account.jid.to_string()).collect();
+        let created = selected
+            .iter()
+            .filter_map(|account| Some((account.jid.to_string(), AdminContext::timestamp(account.created?))))
+            .collect();
         let disabled = selected
             .into_iter()
             .filter_map(|account| Some((account.jid.to_string(), account.disabled?.into())));
-        Ok(AccountSelection { accounts, disabled: disabled.collect() })
+        Ok(AccountSelection { accounts, disabled: disabled.collect(), created })
     }
 
     fn format_output(&self, selection: &AccountSelection) -> Vec<String> {
@@ -165,7 +192,7 @@ async fn matching_accounts(
         found.extend(matching(context, &accounts, filter).await?);
         if found.len() > SELECTED_ACCOUNTS_MAX {
             return Err(ControlError::refused(format!(
-                "more than {SELECTED_ACCOUNTS_MAX} accounts match; choose a group or a domain, or search for a longer text"
+                "more than {SELECTED_ACCOUNTS_MAX} accounts match; choose a group, a domain or a shorter period, or search for a longer text"
             )));
         }
     }
@@ -197,11 +224,12 @@ async fn matching(
 }
 
 /// The accounts that a selection has. Those of guests and the deleted ones are never among them.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct AccountFilter<'a> {
     /// A part of the name or address. An empty one matches every account.
     pub(crate) text: &'a str,
     pub(super) is_only_disabled: bool,
+    pub(super) period: CreationPeriod,
 }
 
 impl AccountFilter<'_> {
@@ -210,6 +238,10 @@ impl AccountFilter<'_> {
         context: &AdminContext,
         account: &BareJid,
     ) -> OperationResult<Option<SelectedAccount>> {
+        let created = if self.period.is_bounded() { creation_time(context, account).await? } else { None };
+        if !self.period.contains(created) {
+            return Ok(None);
+        }
         if is_guest(account) || !self.text.is_empty() && !context.is_found_by(account, self.text).await? {
             return Ok(None);
         }
@@ -219,6 +251,6 @@ impl AccountFilter<'_> {
             GroupMemberState::Disabled => true,
             GroupMemberState::Deleted | GroupMemberState::Excluded => false,
         };
-        Ok(is_match.then(|| SelectedAccount { jid: account.clone(), disabled }))
+        Ok(is_match.then(|| SelectedAccount { jid: account.clone(), disabled, created }))
     }
 }

@@ -17,12 +17,14 @@ use stentor_xmpp::BareJid;
 
 use super::user_selection::check_search_text;
 use crate::cli::{CliError, CliSession, table};
+use crate::groups::poll_until;
 use crate::inputs::{AccountJid, DomainInput};
 use crate::last_administrator::AffectedAccounts;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, GROUP_UPDATE_TIMEOUT, WALK_PAGE_SIZE};
+use crate::listing::check_registry_position;
 use crate::operations::shared::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
 use crate::operations::shared::former_memberships::rejoin_groups;
-use crate::operations::shared::group_membership::{existing_group, groups_of, poll_until};
+use crate::operations::shared::group_membership::groups_of;
 use crate::operations::shared::room_owners;
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, CursorPage, Operation, OperationEffect,
@@ -73,7 +75,7 @@ impl Operation for TrashUsers {
         let erase_at = AdminContext::now() + days * MILLISECONDS_PER_DAY;
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let groups = batch.step(|account| async move { groups_of(context, &account).await }).await?;
-        batch.step(|account| trash(context, caller, account, erase_at, self.force)).await?;
+        batch.change(|account| trash(context, caller, account, erase_at, self.force)).await?;
         wait_for_lists(context, groups, &batch.accounts, true).await?;
         let warnings = room_owners::warnings(context, caller, &batch.accounts).await;
         batch.finish(warnings)
@@ -83,25 +85,27 @@ impl Operation for TrashUsers {
         report.lines("deleted")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
+/// Deletes an account. Returns false if it was deleted already.
 async fn trash(
     context: &AdminContext,
     caller: &Caller,
     account: AccountJid,
     erase_at: u64,
     is_forced: bool,
-) -> OperationResult<()> {
+) -> OperationResult<bool> {
     if context.pending_deletion(&account).await?.is_some() {
-        return Ok(());
+        return Ok(false);
     }
     let _guard =
         context.protect_last_administrator(caller, AffectedAccounts::Account(&account), is_forced).await?;
     context.put_trash_entry(&TrashEntry::new(&account, erase_at)).await?;
-    context.send_request(&account, TrashAccount { erase_at }).await
+    context.send_request(&account, TrashAccount { erase_at }).await?;
+    Ok(true)
 }
 
 /// Waits a moment until these groups know which of the accounts are deleted, so that the next request sees that.
@@ -114,7 +118,7 @@ async fn wait_for_lists(
     let groups: BTreeSet<BareJid> = groups.into_iter().flatten().collect();
     let all_know = || async {
         for group in &groups {
-            let stored = existing_group(context, group).await?.unwrap_or_default();
+            let stored = context.existing_group(group).await?.unwrap_or_default();
             let own = accounts.iter().filter(|account| account.domain() == group.domain());
             let mut members = own.filter_map(|account| stored.member(account.local()?));
             let is_outdated = |state| {
@@ -164,6 +168,7 @@ impl Operation for RestoreUsers {
             }
         }
         let groups = batch.step(|account| restore(context, entries.get(&account.0), account)).await?;
+        batch.unchanged = batch.accounts.iter().filter(|account| !entries.contains_key(&account.0)).count();
         wait_for_lists(context, groups, &batch.accounts, false).await?;
         batch.finish(warnings)
     }
@@ -172,8 +177,8 @@ impl Operation for RestoreUsers {
         report.lines("restored")
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
+    fn failure(&self, report: &AccountBatchReport) -> Option<ControlError> {
+        report.failure()
     }
 }
 
@@ -254,12 +259,7 @@ impl Operation for ListDeletedUsers {
     }
 
     fn validate(&self) -> OperationResult<()> {
-        let is_position = |text: &String| {
-            text.len() < 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b' ')
-        };
-        if !self.after.as_ref().is_none_or(is_position) {
-            return Err(ControlError::refused("`after` must be the `next` value of an earlier page"));
-        }
+        self.after.as_deref().map_or(Ok(()), check_registry_position)?;
         check_search_text(self.search.as_deref().unwrap_or_default())
     }
 

@@ -62,6 +62,12 @@ impl Operation for AddUser {
                  choose another username"
             )));
         }
+        if context.is_being_erased(&jid).await? {
+            return Err(ControlError::conflict(format!(
+                "the earlier account {jid} is still being erased; try again when its clean-up has ended"
+            ))
+            .with_hint("`stentor user cleanups` lists it until then"));
+        }
         if password.is_missing() {
             let message = format!(
                 "the password is missing: specify one, because {} has no login provider",
@@ -213,7 +219,7 @@ pub struct RemoveUser {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub room_messages: bool,
     /// Also erase the person from rooms, other people's chats and contacts, PubSub nodes, reports and files. This can be
-    /// repeated, and works for an account that is already deleted and for somebody who is only invited
+    /// repeated, and works for an account that is already deleted, also on an old server, and for somebody who is only invited
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub everywhere: bool,
@@ -297,6 +303,9 @@ impl Operation for RemoveUser {
             Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
             removal => removal,
         };
+        if removal.is_err() {
+            erasure::remove_former_user(context, caller, jid).await?;
+        }
         // The removal sends errors and notices that name the person. One of them makes the host record it.
         erasure::wait_for_outbox(context, jid).await?;
         let was_removed = stentor_xmpp::is_guest(jid)
@@ -316,12 +325,8 @@ impl Operation for RemoveUser {
             return Ok(done);
         }
         let erased = erasure::erase_everywhere(context, caller, jid).await;
-        done.warnings.extend(erased.map_err(|error| ControlError {
-            message: format!(
-                "the account is removed, but not yet erased everywhere, so repeat the erasure: {}",
-                error.message
-            ),
-            ..error
+        done.warnings.extend(erased.map_err(|error| {
+            error.with_context("the account is removed, but not yet erased everywhere, so repeat the erasure")
         })?);
         Ok(done)
     }

@@ -84,7 +84,7 @@ async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
         let effect = if is_urgent { ", and messages are waiting for it" } else { "" };
         let text =
             format!("The component {domain} is not connected{effect}. Start its program, or read its log.");
-        alerts.push(HealthAlert { subject: AlertSubject::Component, is_urgent, text });
+        alerts.push(HealthAlert { is_urgent, ..AlertSubject::Component.warning(text) });
     }
     Ok(alerts)
 }

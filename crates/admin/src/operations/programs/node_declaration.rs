@@ -272,8 +272,10 @@ fn node_warnings(named_options: &[String], declared: &NodeDeclared) -> Vec<Strin
             ));
         }
     }
-    if value("wake_subscribers") == "1" && value("notification_type") != "normal" {
-        warnings.push("wake_subscribers has no effect without notification_type=normal".to_owned());
+    for option in ["wake_subscribers", "report_outcomes"] {
+        if value(option) == "1" && value("notification_type") != "normal" {
+            warnings.push(format!("{option} has no effect without notification_type=normal"));
+        }
     }
     warnings
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{QueryResult, StoreQuery};
+use stentor_engine::{FormatChange, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::format_timestamp;
 use stentor_entity_core::node_model::NodeAffiliation;
 use stentor_entity_core::node_model::item::{self, ITEMS};
@@ -13,7 +13,7 @@ use stentor_entity_core::protocol::node_commands::{DescribeNode, ListNodeItems, 
 
 use super::nodes::{node_entity, node_target, send_command};
 use crate::cli::table;
-use crate::inputs::DomainInput;
+use crate::inputs::{DomainInput, TimeInput};
 use crate::item_pages::parse_record;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, NODE_ITEMS_DEFAULT};
 use crate::{
@@ -148,6 +148,14 @@ pub struct ReadNodeItems {
     /// The domain, or one of its PubSub services [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
+    /// List only the items that were published at or after this time, such as 2h or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<TimeInput>,
+    /// List only the items that were published before this time
+    #[arg(long, value_name = "TIME")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<TimeInput>,
     /// The maximum number of items, up to 500. A page of large items has fewer [default: 50]
     #[arg(long)]
     pub limit: Option<u16>,
@@ -186,7 +194,15 @@ impl Operation for ReadNodeItems {
             )
         })?;
         let limit = self.limit.map_or(NODE_ITEMS_DEFAULT, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
-        let page = send_command(context, &node, ListNodeItems { before, limit }).await?;
+        let since = self.since.map(|time| time.0);
+        let until = self.until.map(|time| time.0);
+        if since.is_some() || until.is_some() {
+            let level = context.administration.level();
+            level
+                .require(FormatChange::ItemsByTime, "reading items by time")
+                .map_err(ControlError::not_configured)?;
+        }
+        let page = send_command(context, &node, ListNodeItems { before, limit, since, until }).await?;
         let keys = page.ids.iter().map(|id| item::key(&self.node, id)).collect();
         let query = StoreQuery::RecordsByKey { collection: ITEMS, keys };
         let results = context.read_with_retry(&node, vec![query]).await?;

@@ -6,22 +6,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, StoreQuery};
+use stentor_entity_core::directory::{self, LISTINGS};
 use stentor_entity_core::node_model::address::node_address;
 use stentor_entity_core::node_model::options::{NodeOptionValues, collect_options, field_name};
+use stentor_entity_core::node_model::shards;
 use stentor_entity_core::node_option_range_warning;
 use stentor_entity_core::protocol::node_commands::DeleteNode;
-use stentor_entity_core::protocol::{InternalRequest, IqPayload};
+use stentor_entity_core::protocol::{InternalElement, InternalRequest, IqPayload};
 use stentor_entity_core::xep_0004_forms::{self as forms, FormField};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
+use tokio::time::sleep;
 
 use super::sending::validate_text;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
-use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
+use crate::node_errors::to_node_error;
 use crate::operations::shared::room_settings::SettingAssignment;
-use crate::submit::to_node_error;
+use crate::requests::check_reply;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, CursorPage, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -78,7 +82,7 @@ impl Operation for CreatePubSubNode {
 #[serde(deny_unknown_fields)]
 pub struct DeletePubSubNode {
     /// The owner's address. Without it, the node is deleted whoever owns it
-    #[serde(default, deserialize_with = "deserialize_owner", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "deserialize_account", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "AccountJid")]
     pub jid: Option<AccountJid>,
     /// The node's name
@@ -89,8 +93,8 @@ pub struct DeletePubSubNode {
     pub host: Option<DomainInput>,
 }
 
-/// Refuses `null` as the owner. A backend whose lookup has found nobody must not delete the node of somebody else.
-fn deserialize_owner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<AccountJid>, D::Error> {
+/// Refuses `null` as the account. A backend whose lookup has found nobody must not act on the nodes of everybody.
+fn deserialize_account<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<AccountJid>, D::Error> {
     AccountJid::deserialize(deserializer).map(Some)
 }
 
@@ -121,7 +125,9 @@ impl Operation for DeletePubSubNode {
             return send_request(context, owner, IqType::Set, delete).await.and(Done::OK);
         }
         let node = node_entity(context, caller, self.host.as_ref(), &self.node)?;
-        send_command(context, &node, DeleteNode {}).await.and(Done::OK)
+        // It is sent only once, because a repetition would report that there is no such node.
+        let command = EntityCommand::Request(DeleteNode {}.to_command(node.jid()));
+        parse_reply::<DeleteNode>(context.administration.request(node, command).await).and(Done::OK)
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
@@ -129,18 +135,28 @@ impl Operation for DeletePubSubNode {
     }
 }
 
-/// List the nodes that an account owns, belongs to, or is subscribed to
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+/// List all nodes, or those that an account owns, belongs to, or is subscribed to
+#[derive(Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListNodes {
-    /// The account's address
-    pub jid: AccountJid,
+    /// The account's address. Without it, all nodes of the service are listed, including private ones
+    #[serde(default, deserialize_with = "deserialize_account", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AccountJid")]
+    pub jid: Option<AccountJid>,
+    /// Without an account: the domain, or one of its PubSub services [default: the first domain]
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<DomainInput>,
+    /// Without an account: list only the names that begin with this text
+    #[arg(long, value_name = "TEXT")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
     /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
-/// A node, with one account's affiliation and subscription.
+/// A node, with the affiliation and subscription of the account, if one was named.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeEntry {
     /// The node's name.
@@ -157,6 +173,7 @@ impl ListNodes {
     async fn fetch_relations(
         &self,
         context: &AdminContext,
+        account: &BareJid,
         kind: &str,
     ) -> OperationResult<Vec<Option<Element>>> {
         let mut responses = Vec::new();
@@ -168,7 +185,7 @@ impl ListNodes {
                 validate_text(&after)?;
                 request = request.open("set", ns::RESULT_SETS).open("after", ns::RESULT_SETS).text(&after);
             }
-            let response = send_request(context, &self.jid, IqType::Get, request).await?;
+            let response = send_request(context, account, IqType::Get, request).await?;
             let names = response_items(&response).filter_map(|item| item.attribute("node"));
             nodes.extend(names.filter(|node| *node > after.as_str()).map(str::to_owned));
             let last = last_of_page(response.as_ref());
@@ -179,6 +196,52 @@ impl ListNodes {
             }
         }
     }
+
+    /// Reads a page of the service's directory, with all changes that nodes have confirmed.
+    async fn read_directory(
+        self,
+        context: &AdminContext,
+        service: &BareJid,
+    ) -> OperationResult<CursorPage<NodeEntry>> {
+        let prefix = self.prefix.unwrap_or_default();
+        let after = self.after.unwrap_or_default();
+        for text in [&prefix, &after] {
+            if !text.is_empty() {
+                node_key(service, text)?;
+            }
+        }
+        let end = prefix_end(&prefix);
+        if end.as_ref().is_some_and(|end| *end <= after) {
+            return Ok(CursorPage::from_entries(Vec::new(), None));
+        }
+        let start = prefix.as_str().max(after.as_str());
+        let mut queries = Vec::new();
+        if prefix > after {
+            // A range begins after its bound, and the prefix can itself be a name.
+            queries.extend(directory::query_by_names(LISTINGS, [prefix.as_str()]));
+        }
+        queries.push(StoreQuery::RecordsBetween {
+            collection: LISTINGS,
+            after: (!start.is_empty()).then(|| start.into()),
+            before: end.map(Into::into),
+            is_backward: false,
+            limit: CONTROL_PAGE_ENTRIES_MAX as u32 + 1,
+        });
+        let owner = shards::key(service, None);
+        check_reply(&owner, context.administration.request(owner.clone(), EntityCommand::Flush).await)?;
+        let results = context.read_with_retry(&owner, queries).await?;
+        let records = directory::records(results).ok_or_else(ControlError::failed)?.into_iter().flatten();
+        let entries = records.map(|record| NodeEntry { node: record.key.into(), ..NodeEntry::default() });
+        Ok(CursorPage::paginate(entries, None, |entry| &entry.node))
+    }
+}
+
+/// The first text that sorts after all texts with this prefix, if there is one.
+fn prefix_end(prefix: &str) -> Option<String> {
+    let mut end = prefix.trim_end_matches(char::MAX).to_owned();
+    let last = end.pop()?;
+    end.push((last..=char::MAX).nth(1)?);
+    Some(end)
 }
 
 impl Operation for ListNodes {
@@ -187,13 +250,29 @@ impl Operation for ListNodes {
     type Output = CursorPage<NodeEntry>;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid)
+        match &self.jid {
+            Some(jid) => OperationTarget::account(jid),
+            None => OperationTarget::domain_or_default(self.host.as_ref().map(|host| host.as_str())),
+        }
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+    fn validate(&self) -> OperationResult<()> {
+        if self.jid.is_some() && (self.host.is_some() || self.prefix.is_some()) {
+            return Err(ControlError::bad_request(
+                "`host` and `prefix` select among all nodes; leave out these or `jid`",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
+        let Some(account) = &self.jid else {
+            let service = named_service(context, caller, self.host.as_ref())?;
+            return self.read_directory(context, &service).await;
+        };
         let mut nodes = BTreeMap::<String, NodeEntry>::new();
         for kind in ["affiliations", "subscriptions"] {
-            let responses = self.fetch_relations(context, kind).await?;
+            let responses = self.fetch_relations(context, account, kind).await?;
             for item in responses.iter().flat_map(response_items) {
                 let node = item.attribute("node").unwrap_or_default().to_owned();
                 let entry = nodes.entry(node.clone()).or_insert(NodeEntry { node, ..NodeEntry::default() });
@@ -209,6 +288,10 @@ impl Operation for ListNodes {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        if self.jid.is_none() {
+            let rows: Vec<_> = page.entries.iter().map(|entry| vec![entry.node.clone()]).collect();
+            return table(&["NODE"], &rows);
+        }
         let row = |entry: &NodeEntry| {
             let shown = [&entry.affiliation, &entry.subscription]
                 .map(|text| text.as_deref().unwrap_or("-").to_owned());
@@ -325,39 +408,62 @@ pub(super) fn node_target(host: Option<&DomainInput>, node: &str) -> OperationTa
     OperationTarget::domain_or_default(host.map(|host| host.as_str())).detail(node.to_owned())
 }
 
-/// The entity of a node at the named service, at the first service of the named domain, or else at that of the
-/// caller's domain or of the first one.
+/// The named service, the first service of the named domain, or else that of the caller's domain or of the first one.
+fn named_service(
+    context: &AdminContext,
+    caller: &Caller,
+    host: Option<&DomainInput>,
+) -> OperationResult<BareJid> {
+    let service = match host.filter(|host| context.hosts().is_pubsub_service(host)) {
+        Some(service) => BareJid::parse(service).map_err(ControlError::unexpected)?,
+        None => service(context, &context.scope(host, caller)?.unwrap_or_else(|| context.first_host()))?,
+    };
+    context.require_open(service.domain())?;
+    Ok(service)
+}
+
+/// The entity of a node at the [`named_service`].
 pub(super) fn node_entity(
     context: &AdminContext,
     caller: &Caller,
     host: Option<&DomainInput>,
     node: &str,
 ) -> OperationResult<EntityKey> {
+    node_key(&named_service(context, caller, host)?, node)
+}
+
+/// The entity of a service's node. It fails for a name that no node can have.
+fn node_key(service: &BareJid, node: &str) -> OperationResult<EntityKey> {
     validate_text(node)?;
-    let service = match host.filter(|host| context.hosts().is_pubsub_service(host)) {
-        Some(service) => BareJid::parse(service).map_err(ControlError::unexpected)?,
-        None => service(context, &context.scope(host, caller)?.unwrap_or_else(|| context.first_host()))?,
-    };
-    context.require_open(service.domain())?;
-    let address = node_address(&service, node);
-    address
+    node_address(service, node)
         .map(EntityKey::Node)
         .ok_or_else(|| ControlError::bad_request("the node's name is too long; choose a shorter one"))
 }
 
-/// Sends a node a request of the operator, and returns its response.
+/// Sends a node a request of the operator that has the same result if it is repeated. So the caller does not notice
+/// that the node was lost with its member.
 pub(crate) async fn send_command<R: InternalRequest>(
     context: &AdminContext,
     node: &EntityKey,
     request: R,
 ) -> OperationResult<R::Response> {
     let command = EntityCommand::Request(request.to_command(node.jid()));
-    let Some(CommandReply::Response(response)) = context.administration.request(node.clone(), command).await
-    else {
-        return Err(ControlError::failed());
-    };
+    let mut reply = context.administration.request(node.clone(), command.clone()).await;
+    for _ in 1..WALK_ATTEMPTS_MAX {
+        if !matches!(reply, None | Some(CommandReply::Failed)) {
+            break;
+        }
+        sleep(WALK_RETRY_DELAY).await;
+        reply = context.administration.request(node.clone(), command.clone()).await;
+    }
+    parse_reply::<R>(reply)
+}
+
+/// The response in a node's reply to a request of the operator.
+fn parse_reply<R: InternalRequest>(reply: Option<CommandReply>) -> OperationResult<R::Response> {
+    let Some(CommandReply::Response(response)) = reply else { return Err(ControlError::no_response()) };
     match response.error() {
-        Some(error) => Err(to_node_error(error)),
+        Some(error) => Err(to_node_error(&error)),
         None => R::Response::decode(response.payload().as_ref()).ok_or_else(ControlError::failed),
     }
 }

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use stentor_entity_core::protocol::push::{ListAppRegistrations, PushNotification, PushRequest, PushVerdict};
 use stentor_jobs::push::result_name;
 
-use crate::cli::{CliError, CliSession, table};
+use crate::cli::table;
 use crate::inputs::AccountJid;
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// List the apps that get push notifications from this server
@@ -162,13 +162,8 @@ impl Operation for TestPushApp {
         table(&["CLIENT", "APP", "VERDICT", "ANSWER"], &tested.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    /// Fails unless each service has accepted its notification.
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        let tested = cli_session.call(&self)?;
-        cli_session.output.print(&tested, |tested| self.format_output(tested))?;
-        let refused = tested.entries.iter().find(|result| result.verdict != "accepted");
-        refused.map_or(Ok(()), |result| {
-            Err(CliError::new(ControlErrorKind::Refused, format!("{}: {}", result.resource, result.answer)))
-        })
+    fn failure(&self, tested: &PushTestReport) -> Option<ControlError> {
+        let refused = tested.entries.iter().find(|result| result.verdict != "accepted")?;
+        Some(ControlError::refused(format!("{}: {}", refused.resource, refused.answer)))
     }
 }

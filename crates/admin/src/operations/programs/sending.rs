@@ -45,7 +45,7 @@ pub struct SendMessage {
 
 impl Operation for SendMessage {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("message.send", AdminRole::Administer, OperationEffect::Changes);
+        OperationMetadata::new("message.send", AdminRole::Administer, OperationEffect::Changes).traffic();
     type Output = SubmissionResult;
 
     fn target(&self) -> OperationTarget {
@@ -128,7 +128,7 @@ pub struct PostInRoom {
 
 impl Operation for PostInRoom {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.post", AdminRole::Moderate, OperationEffect::Changes);
+        OperationMetadata::new("room.post", AdminRole::Moderate, OperationEffect::Changes).traffic();
     type Output = SubmissionResult;
 
     fn target(&self) -> OperationTarget {
@@ -182,7 +182,7 @@ pub struct PublishItem {
 
 impl Operation for PublishItem {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.publish", AdminRole::Administer, OperationEffect::Changes);
+        OperationMetadata::new("node.publish", AdminRole::Administer, OperationEffect::Changes).traffic();
     type Output = SubmissionResult;
 
     fn target(&self) -> OperationTarget {
@@ -257,7 +257,7 @@ pub struct SentStanza {
 
 impl Operation for SendStanza {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("stanza.send", AdminRole::Administer, OperationEffect::Changes);
+        OperationMetadata::new("stanza.send", AdminRole::Administer, OperationEffect::Changes).traffic();
     type Output = SentStanza;
 
     fn target(&self) -> OperationTarget {

@@ -44,12 +44,17 @@ pub struct WebhookEntry {
     pub oldest: Option<String>,
     /// Dropped events that have not been reported to the receiver yet.
     pub dropped: u64,
+    /// All dropped events, also those that have been reported to the receiver.
+    #[serde(default)]
+    pub dropped_total: u64,
     /// When the receiver last accepted events.
     pub delivered: Option<String>,
     /// When requests began to fail.
     pub failing_since: Option<String>,
     /// Why the requests fail.
     pub failure: Option<String>,
+    /// When the next request is made, while requests fail.
+    pub next_attempt: Option<String>,
 }
 
 /// Reports the webhooks whose receivers accept no events.
@@ -81,6 +86,8 @@ async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResu
         })?);
     }
     let failure = heads.iter().filter_map(|head| head.state.failure.clone()).min();
+    let dropped: u64 = heads.iter().map(QueueHead::dropped_count).sum();
+    let reported_drops: u64 = heads.iter().filter_map(|head| head.state.reported_drops).sum();
     Ok(WebhookEntry {
         name: webhook.name.clone(),
         receiver: webhook.url.origin().to_owned(),
@@ -88,7 +95,9 @@ async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResu
         backlog_events: heads.iter().map(QueueHead::event_count).sum(),
         backlog_bytes: heads.iter().map(QueueHead::bytes).sum(),
         oldest: heads.iter().filter_map(QueueHead::oldest_at).min().map(AdminContext::timestamp),
-        dropped: heads.iter().map(QueueHead::dropped_count).sum(),
+        dropped,
+        dropped_total: dropped + reported_drops,
+        next_attempt: heads.iter().filter_map(|head| head.state.retry_at).min().map(AdminContext::timestamp),
         delivered: heads.iter().filter_map(|head| head.state.delivered_at).max().map(AdminContext::timestamp),
         failing_since: failure.as_ref().map(|(since, _)| AdminContext::timestamp(*since)),
         failure: failure.map(|(_, reason)| reason),
@@ -177,9 +186,8 @@ impl Operation for TestWebhook {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<WebhookTestResult> {
         let name = self.name();
         let unknown = || {
-            ControlError::not_found(format!(
-                "the configuration has no webhook {name:?}; `stentor webhook list` shows the names"
-            ))
+            ControlError::not_found(format!("the configuration has no webhook {name:?}"))
+                .with_hint("`stentor webhook list` shows the names")
         };
         let endpoint = context.webhooks.endpoint(&name).ok_or_else(unknown)?;
         let random = getrandom::u64().map_err(ControlError::unexpected)?;

@@ -6,12 +6,11 @@ use serde::{Deserialize, Serialize};
 use stentor_entity_core::Hosts;
 use stentor_net::federation::FederationDiagnostics;
 
-use crate::cli::{CliError, CliSession};
 use crate::inputs::DomainInput;
 use crate::operations::domains::s2s::{ReachabilityReport, reachability_report};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// Check the DNS records and the certificate that clients and other servers use to reach a domain of the
@@ -77,18 +76,16 @@ impl Operation for CheckDns {
         names.iter().flat_map(format_report).collect()
     }
 
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        check_reports(&cli_session.call_and_print(&self)?)
+    fn failure(&self, names: &Self::Output) -> Option<ControlError> {
+        check_reports(names).err()
     }
 }
 
 /// The names of a served domain that other servers look up, each with whether it is optional.
 fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
     if hosts.get(domain).is_none() {
-        let message = format!(
-            "{domain} is not served here; `stentor s2s check` tests the connection to a remote domain"
-        );
-        return Err(ControlError::new(ControlErrorKind::NotFound, message));
+        return Err(ControlError::not_found(format!("{domain} is not served here"))
+            .with_hint("`stentor s2s check` tests the connection to a remote domain"));
     }
     let is_federated =
         |name: &&str| hosts.components.get(name).is_some_and(|component| component.is_federated);
@@ -100,7 +97,7 @@ fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlErro
     Ok([(domain.to_owned(), false)].into_iter().chain(services).chain(components).collect())
 }
 
-fn check_reports(names: &[DnsNameReport]) -> Result<(), CliError> {
+fn check_reports(names: &[DnsNameReport]) -> OperationResult<()> {
     let broken = names.iter().filter(|name| is_broken(name) && !is_unused(name));
     let broken: Vec<_> = broken.map(|name| name.name.as_str()).collect();
     if broken.is_empty() {
@@ -108,7 +105,7 @@ fn check_reports(names: &[DnsNameReport]) -> Result<(), CliError> {
     }
     let message =
         format!("other servers cannot connect, or do not trust the certificate: {}", broken.join(", "));
-    Err(CliError::new(ControlErrorKind::Refused, message))
+    Err(ControlError::refused(message))
 }
 
 fn is_broken(report: &DnsNameReport) -> bool {

@@ -17,8 +17,8 @@ use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, PasswordInput};
 use crate::providers::{AdmissionOutcome, LimitedProvider};
 use crate::{
-    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, ControlErrorKind, Operation,
-    OperationEffect, OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Try a login, and show each step
@@ -97,20 +97,23 @@ impl Operation for CheckLogin {
         steps.chain(report.failure.iter().map(|why| format!("failed  {why}"))).collect()
     }
 
+    fn failure(&self, report: &LoginReport) -> Option<ControlError> {
+        match report {
+            LoginReport { failure: None, .. } => None,
+            LoginReport { is_outage: true, .. } => Some(ControlError::unavailable(
+                "the provider did not respond, so clients are told to try again; check that the provider is \
+                 running and reachable",
+            )),
+            LoginReport { .. } => Some(ControlError::refused(format!(
+                "{} cannot log in; see the failed step for the reason",
+                self.jid
+            ))),
+        }
+    }
+
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.read_unvalidated_password(&mut self.password, &self.jid)?;
-        match cli_session.call_and_print(&self)? {
-            LoginReport { failure: None, .. } => Ok(()),
-            LoginReport { is_outage: true, .. } => Err(CliError::new(
-                ControlErrorKind::Unavailable,
-                "the provider did not respond, so clients are told to try again; check that the \
-                     provider is running and reachable",
-            )),
-            LoginReport { .. } => Err(CliError::new(
-                ControlErrorKind::Refused,
-                format!("{} cannot log in; see the failed step for the reason", self.jid),
-            )),
-        }
+        cli_session.call_and_print(&self).map(drop)
     }
 }
 

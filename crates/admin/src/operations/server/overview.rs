@@ -248,7 +248,7 @@ impl Operation for ShowOverview {
             let listed_below: Vec<_> =
                 failed.clone().map(|(job, error)| JobStatus::failure_alert(job, error)).collect();
             let concerns = member.concerns.iter().filter(|concern| !listed_below.contains(concern));
-            lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
+            lines.extend(concerns.map(|concern| format!("{}: {concern}", member.name)));
             lines.extend(failed.map(|(job, error)| {
                 format!("{}: the job \"{job}\" has failed: {error}. {}", member.name, JobStatus::ADVICE)
             }));

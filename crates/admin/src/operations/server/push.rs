@@ -15,7 +15,7 @@ use crate::inputs::{AccountJid, DomainInput};
 use crate::operations::domains::s2s;
 use crate::operations::people::devices::age;
 use crate::{
-    AdminContext, AdminRole, Caller, ControlErrorKind, Operation, OperationEffect, OperationMetadata,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
@@ -72,6 +72,18 @@ impl Operation for CheckPush {
         clients.iter().map(|push| line(push, registration_problem(push))).collect()
     }
 
+    fn failure(&self, clients: &Self::Output) -> Option<ControlError> {
+        if clients.is_empty() {
+            return Some(ControlError::not_found(format!(
+                "no client of {} has registered for push: allow the app to show notifications, and log in with it again",
+                self.jid
+            )));
+        }
+        clients.iter().find_map(|push| {
+            Some(ControlError::refused(format!("{}: {}", push.resource, registration_problem(push)?)))
+        })
+    }
+
     /// Also tries to reach each push service.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let clients = cli_session.call(&self)?;
@@ -85,16 +97,9 @@ impl Operation for CheckPush {
         cli_session
             .output
             .print(&clients, |_| checked().map(|(push, why)| line(push, why.clone())).collect())?;
-        if clients.is_empty() {
-            let message = format!(
-                "no client of {} has registered for push: allow the app to show notifications, and \
-                     log in with it again",
-                self.jid
-            );
-            return Err(CliError::new(ControlErrorKind::NotFound, message));
-        }
         let fault = checked().find_map(|(push, why)| Some(format!("{}: {}", push.resource, why.as_ref()?)));
-        fault.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
+        let failure = fault.map(ControlError::refused).or_else(|| self.failure(&clients));
+        failure.map_or(Ok(()), |failure| Err(failure.into()))
     }
 }
 

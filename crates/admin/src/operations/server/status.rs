@@ -137,7 +137,7 @@ pub(super) fn backup_age(backups: &BackupStatus) -> String {
 }
 
 fn format_alert(health_alert: &HealthAlert) -> String {
-    format!("attention: {}", health_alert.text)
+    format!("attention: {health_alert}")
 }
 
 /// The domains of this server that are not hosts: room services, PubSub services and components.

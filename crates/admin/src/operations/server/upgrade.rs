@@ -164,7 +164,7 @@ impl Operation for FinishUpgrade {
             let message = format!(
                 "the format level is raised, but not all old data is converted: {error}. Run the command again"
             );
-            ControlError { message, ..error }
+            error.with_message(message)
         })?;
         Ok(UpgradeReport::collect(context))
     }

@@ -7,23 +7,29 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::list_addresses;
-use crate::cli::{CliError, plural};
+use crate::cli::plural;
 use crate::inputs::AccountJid;
-use crate::limits::CONCURRENT_ACCOUNT_CHANGES_MAX;
-use crate::{Caller, CallerIdentity, ControlError, ControlErrorKind, OperationResult, OperationTarget};
+use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX};
+use crate::{Caller, CallerIdentity, ControlError, OperationResult, OperationTarget};
 
 /// The result of an operation on a list of accounts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct AccountBatchReport {
-    /// The number of accounts that are now as requested.
+    /// The number of accounts that were changed.
     pub changed: usize,
-    /// The accounts that were left as they are.
+    /// The number of invited people whose invitations were changed too. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub invited: Option<usize>,
+    /// The number of accounts that already were as requested.
+    #[serde(default)]
+    pub unchanged: usize,
+    /// The accounts that could not be changed.
     pub skipped: Vec<SkippedAccount>,
     /// Consequences that the caller may not expect.
     pub warnings: Vec<String>,
 }
 
-/// An account that an operation has left as it is.
+/// An account that an operation could not change.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SkippedAccount {
     /// The account's address.
@@ -35,7 +41,13 @@ pub struct SkippedAccount {
 impl AccountBatchReport {
     /// The report for people. `verb` says what was done, such as `disabled`.
     pub(crate) fn lines(&self, verb: &str) -> Vec<String> {
-        let mut lines = vec![format!("{verb} {}", plural(self.changed, "account"))];
+        let invited = match self.invited {
+            Some(1) => " and 1 invited person".to_owned(),
+            Some(count) => format!(" and {count} invited people"),
+            None => String::new(),
+        };
+        let changed = format!("{verb} {}{invited}", plural(self.changed, "account"));
+        let mut lines = vec![with_unchanged(changed, self.unchanged)];
         lines.extend(
             self.skipped.iter().map(|account| format!("skipped {}: {}", account.jid, account.reason)),
         );
@@ -43,15 +55,26 @@ impl AccountBatchReport {
         lines
     }
 
-    /// The end of a command, which fails if an account was skipped.
-    pub(crate) fn exit_status(&self) -> Result<(), CliError> {
-        match self.skipped.len() {
-            0 => Ok(()),
-            count => {
-                Err(CliError::new(ControlErrorKind::Refused, format!("skipped {}", plural(count, "account"))))
-            }
-        }
+    /// The failure of the operation, if it has skipped an account.
+    pub(crate) fn failure(&self) -> Option<ControlError> {
+        let count = self.skipped.len();
+        (count > 0).then(|| ControlError::refused(format!("skipped {}", plural(count, "account"))))
     }
+}
+
+/// Adds the number of things that needed no change to the line that counts the changed ones.
+pub(crate) fn with_unchanged(line: String, unchanged: usize) -> String {
+    if unchanged == 0 { line } else { format!("{line}; {unchanged} needed no change") }
+}
+
+/// Checks the reason for a list of accounts. The input may be large, but each account stores the reason.
+pub(crate) fn validate_reason(reason: Option<&str>) -> OperationResult<()> {
+    if reason.is_some_and(|reason| reason.len() > BATCH_REASON_BYTES_MAX) {
+        return Err(ControlError::bad_request(format!(
+            "the reason can have at most {BATCH_REASON_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(())
 }
 
 /// The target of an operation on these accounts.
@@ -70,6 +93,8 @@ pub(crate) struct AccountBatch<'a> {
     caller: &'a Caller,
     /// The accounts that have passed all steps so far, each once.
     pub(crate) accounts: Vec<AccountJid>,
+    /// The number of those that already were as requested.
+    pub(crate) unchanged: usize,
     skipped: Vec<(AccountJid, ControlError)>,
 }
 
@@ -88,7 +113,7 @@ impl<'a> AccountBatch<'a> {
         {
             skipped.push((accounts.remove(index), ControlError::refused("it is your own account")));
         }
-        Ok(Self { caller, accounts, skipped })
+        Ok(Self { caller, accounts, unchanged: 0, skipped })
     }
 
     /// Runs a step for each account, and returns its outputs. An account that is refused is skipped from then on.
@@ -114,13 +139,25 @@ impl<'a> AccountBatch<'a> {
                         let message = format!(
                             "{account}: {error}. Repeat the request to finish the remaining accounts"
                         );
-                        return Err(ControlError { message, ..error });
+                        return Err(error.with_message(message));
                     }
                 }
             }
             self.caller.report_progress(format!("{} of {}", outputs.len(), plural(all.len(), "account")));
         }
         Ok(outputs)
+    }
+
+    /// Runs the last [step](Self::step), which returns false for an account that already was as requested.
+    ///
+    /// # Errors
+    /// The server or the store has failed.
+    pub(crate) async fn change<F: Future<Output = OperationResult<bool>>>(
+        &mut self,
+        step: impl Fn(AccountJid) -> F,
+    ) -> OperationResult<()> {
+        self.unchanged = self.step(step).await?.into_iter().filter(|is_changed| !is_changed).count();
+        Ok(())
     }
 
     /// The report. If the only account was refused, that is the operation's error.
@@ -130,9 +167,11 @@ impl<'a> AccountBatch<'a> {
         }
         let skipped = self.skipped.into_iter();
         Ok(AccountBatchReport {
-            changed: self.accounts.len(),
+            changed: self.accounts.len() - self.unchanged,
+            unchanged: self.unchanged,
+            invited: None,
             skipped: skipped
-                .map(|(jid, error)| SkippedAccount { jid: jid.to_string(), reason: error.message })
+                .map(|(jid, error)| SkippedAccount { jid: jid.to_string(), reason: error.to_string() })
                 .collect(),
             warnings,
         })

@@ -31,6 +31,9 @@ pub struct ArchiveEntry {
     pub to: Option<String>,
     /// The message body. `null` if there is none, for example because the message is encrypted.
     pub text: Option<String>,
+    /// The subject, if the message has one. In a room, a message without a body sets the room's subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// The complete message as XML.
     pub stanza: String,
     /// True if the message was removed, and only its sender and its time are left. Omitted otherwise.
@@ -43,8 +46,13 @@ pub struct ArchiveEntry {
 
 impl ArchiveEntry {
     /// The text that a command prints for the message.
-    pub(crate) fn shown_text(&self) -> &str {
-        if self.is_removed { "(removed)" } else { self.text.as_deref().unwrap_or_default() }
+    pub(crate) fn shown_text(&self) -> String {
+        match (&self.subject, &self.text) {
+            _ if self.is_removed => "(removed)".to_owned(),
+            (Some(subject), Some(text)) => format!("{text} (subject: {subject})"),
+            (Some(subject), None) => format!("(subject: {subject})"),
+            (None, text) => text.clone().unwrap_or_default(),
+        }
     }
 
     /// The entry for a message that has this id in its archive.
@@ -68,6 +76,7 @@ impl ArchiveEntry {
             from,
             to,
             text,
+            subject: stanza.child_text("subject"),
             stanza: written,
             is_removed,
             is_removal_notice,
@@ -78,7 +87,7 @@ impl ArchiveEntry {
 /// The values of [`ArchiveEntry::is_removed`] and [`ArchiveEntry::is_removal_notice`] for a message (XEP-0424).
 fn removal_marks(message: &Stanza) -> [bool; 2] {
     // A sender must not hide a text from moderators by adding one of these elements.
-    let has_text = message.child_text("body").is_some();
+    let has_text = ["body", "subject"].into_iter().any(|name| message.has_child(name, ns::CLIENT));
     ["retracted", "retract"].map(|name| !has_text && message.has_child(name, ns::RETRACT))
 }
 

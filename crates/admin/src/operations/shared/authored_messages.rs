@@ -1,4 +1,5 @@
-//! Finds what a person has written in rooms and nodes, for an export or an erasure. It reads the store, and loads none.
+//! Finds what a person has written in rooms and nodes, for an export or an erasure. It reads the store, and loads only
+//! the rooms that have to compute an occupant id.
 
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
@@ -6,14 +7,19 @@ use stentor_entity_core::account_model::collection::AUTHORSHIP;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::purge::{self, PurgeCommand, PurgeResult};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
+use stentor_entity_core::transfer::import_state_query;
 use stentor_transfer::ExportCursor;
-use stentor_xmpp::BareJid;
+use stentor_xmpp::{BareJid, ns};
 
-use crate::limits::{RETRACTIONS_MAX, UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
+use crate::limits::{UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
 use crate::log_pages::LogPages;
 use crate::upgrade::StoreConversion;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, Caller, ControlError, OperationResult};
+
+/// The stage of [`message_page`] for the archived messages that were imported without their authors' addresses. It is
+/// beyond the stages for the end of the log.
+const UNKNOWN_AUTHORS_STAGE: usize = UNARCHIVED_ENTRIES_MAX + 1;
 
 /// The rooms and nodes of a host, or of all hosts, in which an existing account may have written.
 pub(crate) async fn written_in(
@@ -22,7 +28,9 @@ pub(crate) async fn written_in(
     scope: Option<&str>,
     account: &BareJid,
 ) -> OperationResult<Vec<EntityKey>> {
-    if !context.is_converted(StoreConversion::Authors).await? {
+    if !context.is_converted(StoreConversion::Authors).await?
+        || !context.is_converted(StoreConversion::FormerUsers).await?
+    {
         let mut entities = rooms_of(context, caller, scope, account).await?;
         let mut walk = EntityWalk::new(context, WalkTarget::Nodes, scope);
         while let Some(nodes) = walk.next_page().await? {
@@ -47,9 +55,15 @@ pub(crate) async fn written_in(
         entities.extend(page.filter_map(entity_in_scope));
         after = records.get(WALK_PAGE_SIZE - 1).map(|last| last.key.clone());
         if after.is_none() {
-            return Ok(entities);
+            break;
         }
     }
+    for room in rooms_with_unknown_authors(context, scope, account).await? {
+        if !entities.contains(&room) {
+            entities.push(room);
+        }
+    }
+    Ok(entities)
 }
 
 /// The rooms of a host, or of all hosts, that may have anything of a person. Each room is probed, as for a ban: a
@@ -75,55 +89,120 @@ pub(crate) async fn rooms_of(
 /// The messages of the account in one page of a room's log, and the position of the next page.
 ///
 /// The index of authors has the archived messages, which are stage 0. The others are at the end of the log. Each later stage
-/// is one page of that.
+/// is one page of that. In an imported room, [`UNKNOWN_AUTHORS_STAGE`] follows.
 pub(crate) async fn message_page(
     context: &AdminContext,
     room: &EntityKey,
     account: &BareJid,
     cursor: &ExportCursor,
 ) -> OperationResult<(Vec<(LogRow, LogEntry)>, Option<ExportCursor>)> {
-    let is_indexed = cursor.stage == 0;
-    let position = cursor.after.as_deref().and_then(|id| id.parse().ok()).map_or(LogId::END, LogId);
-    let mut pages =
-        LogPages::new(context, room, is_indexed.then(|| contact(&account.to_jid()))).starting_at(position);
-    let rows = pages.next_page().await?.unwrap_or_default();
-    let after = pages.position().map(|id| id.0.to_string());
-    let next = match after {
-        None if is_indexed => Some(ExportCursor { stage: 1, after }),
-        Some(_) if is_indexed => Some(ExportCursor { stage: 0, after }),
-        Some(_) if cursor.stage.saturating_mul(rows.len()) < UNARCHIVED_ENTRIES_MAX => {
-            Some(ExportCursor { stage: cursor.stage + 1, after })
-        }
+    let indexed_author = match cursor.stage {
+        0 => Some(account),
+        UNKNOWN_AUTHORS_STAGE => Some(room.jid()),
         _ => None,
     };
+    let is_indexed = indexed_author.is_some();
+    let position = cursor.after.as_deref().and_then(|id| id.parse().ok()).map_or(LogId::END, LogId);
+    let contact = indexed_author.map(|author| contact(&author.to_jid()));
+    let mut pages = LogPages::new(context, room, contact).starting_at(position);
+    let rows = pages.next_page().await?.unwrap_or_default();
+    let after = pages.position().map(|id| id.0.to_string());
+    let next = match (cursor.stage, after) {
+        (0, None) => Some(ExportCursor { stage: 1, after: None }),
+        (UNKNOWN_AUTHORS_STAGE, None) => None,
+        (stage, after @ Some(_)) if is_indexed => Some(ExportCursor { stage, after }),
+        (stage, after @ Some(_)) if stage.saturating_mul(rows.len()) < UNARCHIVED_ENTRIES_MAX => {
+            Some(ExportCursor { stage: stage + 1, after })
+        }
+        _ => {
+            let is_imported = context.read_record(room, import_state_query(room)).await?.is_some();
+            is_imported.then_some(ExportCursor { stage: UNKNOWN_AUTHORS_STAGE, after: None })
+        }
+    };
+    let mut occupant_id: Option<String> = None;
     let mut messages = Vec::new();
     for row in rows {
         let Ok(entry) = LogEntry::from_row(&row) else { continue };
-        let is_own = matches!(&entry.direction, EntryDirection::Groupchat(by) if by == account);
-        if is_own && entry.is_archived == is_indexed {
+        let EntryDirection::Groupchat(author) = &entry.direction else { continue };
+        if entry.is_archived != is_indexed {
+            continue;
+        }
+        let mut is_own = author == account;
+        // Prosody stores no address in a semi-anonymous room, but the occupant id (XEP-0421).
+        if author == room.jid()
+            && entry.alias.is_some()
+            && let Some(element) = entry.stanza.child("occupant-id", ns::OCCUPANT_ID)
+        {
+            if occupant_id.is_none() {
+                occupant_id = context.run_task(room, AdminCommand::OccupantId(account.to_string())).await?;
+            }
+            is_own = occupant_id.is_some() && element.attribute("id") == occupant_id.as_deref();
+        }
+        if is_own {
             messages.push((row, entry));
         }
     }
     Ok((messages, next))
 }
 
-/// Removes a sender's messages since this time from an account or a room. Only entities that know the sender are loaded.
-pub(crate) async fn purge_messages(
+/// True if an imported room has a message of this person that the index of authors lacks.
+async fn has_unindexed_message(
+    context: &AdminContext,
+    room: &EntityKey,
+    person: &BareJid,
+) -> OperationResult<bool> {
+    // The end of the log matters only if the room was imported without an archive.
+    let results =
+        context.read_with_retry(room, vec![StoreQuery::LogAfter { after: LogId(0), limit: 1 }]).await?;
+    let [QueryResult::Log(oldest)] = &results[..] else { return Err(ControlError::failed()) };
+    let Some(oldest) = oldest.first() else { return Ok(false) };
+    let is_archived = LogEntry::from_row(oldest).is_ok_and(|entry| entry.is_archived);
+    let stage = if is_archived { UNKNOWN_AUTHORS_STAGE } else { 1 };
+    let mut next = Some(ExportCursor { stage, after: None });
+    while let Some(cursor) = next {
+        let (messages, following) = message_page(context, room, person, &cursor).await?;
+        if !messages.is_empty() {
+            return Ok(true);
+        }
+        next = following;
+    }
+    Ok(false)
+}
+
+/// The imported rooms that have messages of a person, in the hosts where some messages lack their authors' addresses.
+/// No account has a record of those.
+async fn rooms_with_unknown_authors(
+    context: &AdminContext,
+    scope: Option<&str>,
+    person: &BareJid,
+) -> OperationResult<Vec<EntityKey>> {
+    let mut rooms = Vec::new();
+    for host in context.hosts_with_unknown_authors().await? {
+        if scope.is_some_and(|scope| scope != host) {
+            continue;
+        }
+        let mut walk = EntityWalk::new(context, WalkTarget::Rooms, Some(&host));
+        while let Some(page) = walk.next_page().await? {
+            for room in context.filter_imported(page).await? {
+                if has_unindexed_message(context, &room, person).await? {
+                    rooms.push(room);
+                }
+            }
+        }
+    }
+    Ok(rooms)
+}
+
+/// Has an account or a room run all batches of a purge, beginning with this command. Returns their sums.
+pub(crate) async fn purge_batches(
     context: &AdminContext,
     owner: &EntityKey,
-    sender: &BareJid,
-    since: u64,
-    is_dry: bool,
+    mut command: PurgeCommand,
 ) -> OperationResult<PurgeResult> {
     let mut all = PurgeResult::default();
-    if !may_have_messages(context, owner, sender).await? {
-        return Ok(all);
-    }
     loop {
-        let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
-        let purge_command =
-            PurgeCommand { sender: sender.to_string(), since, before: all.next, retractions, is_dry };
-        let Some(batch) = context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
+        let Some(batch) =
+            context.run_task::<PurgeResult>(owner, AdminCommand::Purge(command.clone())).await?
         else {
             // The room has ended, so it has no owner any more.
             return Ok(PurgeResult { is_sole_owner: false, ..all });
@@ -134,17 +213,28 @@ pub(crate) async fn purge_messages(
         if all.next.is_none() {
             return Ok(all);
         }
+        command.before = all.next;
+        command.retractions = command.retractions.saturating_sub(batch.archived);
     }
 }
 
+/// True if an account or a room may have data from this sender.
 pub(crate) async fn may_have_messages(
     context: &AdminContext,
     owner: &EntityKey,
     sender: &BareJid,
 ) -> OperationResult<bool> {
     let hosts = context.hosts();
-    let results = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
+    let mut queries = purge::probe_queries(owner, sender, &hosts);
+    if !matches!(owner, EntityKey::Room(_)) {
+        let results = context.read_with_retry(owner, queries).await?;
+        return Ok(purge::is_sender_known(owner, sender, &hosts, &results)
+            && purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?));
+    }
+    queries.push(import_state_query(owner));
+    let mut results = context.read_with_retry(owner, queries).await?;
+    let is_imported = matches!(results.pop(), Some(QueryResult::Record(Some(_))));
+    // No record leads to an imported message that lacks its author's address, or is not archived.
     Ok(purge::is_sender_known(owner, sender, &hosts, &results)
-        && (matches!(owner, EntityKey::Room(_))
-            || purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?)))
+        || is_imported && has_unindexed_message(context, owner, sender).await?)
 }

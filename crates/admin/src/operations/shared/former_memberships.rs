@@ -9,10 +9,9 @@ use stentor_entity_core::groups::{GroupEdit, NewGroupMember};
 use stentor_jobs::trash::{FormerGroupMembership, TrashEntry};
 use stentor_xmpp::BareJid;
 
-use super::group_membership::existing_group;
-use super::group_names::group_address;
-use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
+use crate::groups::group_address;
 use crate::limits::WALK_PAGE_SIZE;
+use crate::people_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// Adds the accounts to the groups in their entries, with one change for each group. Returns the warnings.
@@ -29,7 +28,7 @@ pub(crate) async fn rejoin_groups(
     }
     let mut warnings = Vec::new();
     for ((group, created), members) in by_group {
-        if existing_group(context, &group).await?.is_none_or(|stored| stored.head.created != created) {
+        if context.existing_group(&group).await?.is_none_or(|stored| stored.head.created != created) {
             warnings.push(format!("the group {group} was deleted meanwhile, so nobody has returned to it"));
             continue;
         }
@@ -89,7 +88,7 @@ async fn adopt_deleted_accounts(context: &AdminContext, domains: &BTreeSet<Strin
 /// Makes a group refresh each member whose stored state differs from the account's, or whose roster items were deleted
 /// below format level 7. Below level 8, no account knew that a group has everybody.
 async fn refresh_states(context: &AdminContext, group: &BareJid) -> OperationResult<()> {
-    let Some(stored) = existing_group(context, group).await? else { return Ok(()) };
+    let Some(stored) = context.existing_group(group).await? else { return Ok(()) };
     let accounts = stored.accounts(group.domain());
     let mut outdated = Vec::new();
     for account in context.resolve_members(group, &Vec::from_iter(&accounts)).await?.into_iter().flatten() {

@@ -1,16 +1,14 @@
 //! Reads the groups of an account, checks which ones it may join, and waits until a change has reached it.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 use stentor_entity_core::groups::{GroupRecord, StoredGroup};
 use stentor_entity_core::protocol::accounts::ListAccountGroups;
 use stentor_xmpp::BareJid;
-use tokio::time::sleep;
 
-use crate::groups::source_conflict_error;
-use crate::limits::{GROUP_UPDATE_POLL_INTERVAL, GROUP_UPDATE_TIMEOUT};
-use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
+use crate::groups::{poll_until, source_conflict_error};
+use crate::limits::GROUP_UPDATE_TIMEOUT;
+use crate::{AdminContext, ControlError, OperationResult};
 
 /// The groups of which an account knows.
 pub(crate) async fn groups_of(
@@ -19,17 +17,6 @@ pub(crate) async fn groups_of(
 ) -> OperationResult<BTreeSet<BareJid>> {
     let list = context.send_request(account, ListAccountGroups {}).await?;
     Ok(list.addresses.iter().filter_map(|address| BareJid::parse(address).ok()).collect())
-}
-
-/// A group's records. `None` if there is no such group.
-pub(crate) async fn existing_group(
-    context: &AdminContext,
-    group: &BareJid,
-) -> OperationResult<Option<StoredGroup>> {
-    match context.group(group).await {
-        Err(error) if error.kind == ControlErrorKind::NotFound => Ok(None),
-        stored => stored.map(Some),
-    }
 }
 
 /// True if administrators choose a group's members, and not a directory or the rule that everybody is one.
@@ -95,19 +82,4 @@ pub(crate) async fn wait_for_groups(
             && !left.iter().any(|group| known.contains(group)))
     };
     poll_until(GROUP_UPDATE_TIMEOUT, knows).await.map(drop)
-}
-
-/// Waits until the updates between groups and accounts have made a condition true. False if it is not within `timeout`.
-pub(crate) async fn poll_until<F: Future<Output = OperationResult<bool>>>(
-    timeout: Duration,
-    condition: impl Fn() -> F,
-) -> OperationResult<bool> {
-    let begun = Instant::now();
-    while !condition().await? {
-        if begun.elapsed() >= timeout {
-            return Ok(false);
-        }
-        sleep(GROUP_UPDATE_POLL_INTERVAL).await;
-    }
-    Ok(true)
 }

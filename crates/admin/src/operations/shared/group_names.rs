@@ -10,7 +10,7 @@ use stentor_entity_core::names::{composed, equality_key};
 use stentor_xmpp::BareJid;
 
 use super::account_sheet::GROUP_SEPARATORS;
-use crate::groups::{check_name, group_id};
+use crate::groups::{check_name, group_address, group_id};
 use crate::inputs::GroupJid;
 use crate::limits::{GROUP_IDS_TRIED_MAX, GROUP_NAME_PARTS_MAX};
 use crate::spreadsheet::is_blank;
@@ -73,7 +73,7 @@ impl GroupLookup {
     }
 
     /// The id of the group that has this text as its name, or else as its address or id.
-    fn find(&self, text: &str) -> Option<String> {
+    pub(crate) fn find(&self, text: &str) -> Option<String> {
         match self.named(text).last() {
             Some(id) => Some(String::clone(id)),
             None => self.typed_id(text).filter(|id| text.contains('@') || self.stored.contains_key(id)),
@@ -159,11 +159,6 @@ fn suggested_id(name: &str, domain: &str) -> String {
     let derived = BareJid::new(Some(&words.join("-")), domain).ok();
     let id = derived.and_then(|group| group.local().map(str::to_owned));
     id.or_else(|| group_id(&name)).unwrap_or_else(|| "group".to_owned())
-}
-
-/// The address of the group with this id.
-pub(crate) fn group_address(id: &str, domain: &str) -> OperationResult<BareJid> {
-    BareJid::new(Some(id), domain).map_err(ControlError::unexpected)
 }
 
 impl AdminContext {

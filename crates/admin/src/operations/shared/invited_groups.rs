@@ -10,8 +10,8 @@ use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord, KEPT_RESTRIC
 use stentor_xmpp::BareJid;
 
 use super::invited_people::{open_invitations, query_invitations, usable};
-use super::member_plan::{PlannedGroupChange, PlannedPerson};
 use crate::limits::WALK_PAGE_SIZE;
+use crate::people_plan::{PlannedGroupChange, PlannedPerson};
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// A group that an invited person joins.
@@ -132,6 +132,39 @@ impl GroupInvitations {
         let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
         let all = usable(context, &host, open_invitations(context, &host).await?).await?;
         Ok(Self { host, all })
+    }
+
+    /// The invitations that reserve one of these usernames. Without a username, nothing is read.
+    pub(crate) async fn for_usernames(
+        context: &AdminContext,
+        domain: &str,
+        usernames: &BTreeSet<&str>,
+    ) -> OperationResult<Self> {
+        if usernames.is_empty() {
+            let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
+            return Ok(Self { host, all: Vec::new() });
+        }
+        let mut invitations = Self::read(context, domain).await?;
+        invitations.all.retain(|invitation| usernames.contains(invited_name(invitation).as_str()));
+        Ok(invitations)
+    }
+
+    /// The usernames of the people who are invited to a group, whose record is `head`.
+    pub(crate) fn usernames_in(&self, group: &BareJid, head: &GroupRecord) -> BTreeSet<String> {
+        self.all
+            .iter()
+            .filter(|invitation| is_invited_to(invitation, group, head))
+            .map(invited_name)
+            .collect()
+    }
+
+    /// The number of invitations that lead into the group with this id and this record.
+    pub(crate) fn count_for(&self, id: &str, head: &GroupRecord) -> usize {
+        let leads_there = |invitation: &&InvitationSummary| {
+            stored_references(invitation)
+                .any(|(other, reference)| other == id && is_reference_to(reference, id, head))
+        };
+        self.all.iter().filter(leads_there).count()
     }
 
     /// The change for each invited person, if each first group is replaced by the second, or else deleted.

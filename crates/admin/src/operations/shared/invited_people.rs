@@ -217,12 +217,13 @@ pub(crate) async fn explain_missing<T>(
         result => return result,
     };
     let Some(invitation) = invitations_for(context, jid).await?.into_iter().next() else { return Err(error) };
-    Err(ControlError::not_found(format!(
-        "there is no account {jid}: the person is only invited; `stentor user search` shows all that is stored, and \
-         `stentor invitation delete {}@{}` deletes it",
+    let hint = format!(
+        "`stentor user search` shows all that is stored, and `stentor invitation delete {}@{}` deletes it",
         invitation.id(),
         jid.domain()
-    )))
+    );
+    Err(ControlError::not_found(format!("there is no account {jid}: the person is only invited"))
+        .with_hint(hint))
 }
 
 /// The invited people as text.

@@ -1,6 +1,7 @@
 //! The store queries that find single messages in an archive.
 
-use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_entity_core::admin_tasks::reports::entry_query;
 use stentor_entity_core::archive::aliases;
 use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 
@@ -28,6 +29,12 @@ impl<'a> ArchiveReader<'a> {
 
     /// The message that clients know by this id.
     pub(crate) async fn by_id(&self, id: &str) -> OperationResult<Option<MessageEntry>> {
+        let Some(row) = self.row(id).await? else { return Ok(None) };
+        Ok(ArchivedMessage::from_row(&row).map(|found| MessageEntry::new(self.ids.id_for(&row), found)))
+    }
+
+    /// The log entry that clients know by this id. It need not be archived.
+    pub(crate) async fn row(&self, id: &str) -> OperationResult<Option<LogRow>> {
         let mut entry = self.ids.entry_of(id);
         if entry.is_none() && aliases::is_valid(id) {
             let results =
@@ -37,7 +44,9 @@ impl<'a> ArchiveReader<'a> {
             }
         }
         let Some(entry) = entry else { return Ok(None) };
-        Ok(self.between(None, entry, entry.next(), 1).await?.pop())
+        let mut results = self.context.read(self.owner.clone(), vec![entry_query(entry)]).await?;
+        let Some(QueryResult::Log(rows)) = results.pop() else { return Err(ControlError::failed()) };
+        Ok(rows.into_iter().next())
     }
 
     /// The messages among the last `limit` entries from `first` until before `end`, newest first. With a contact, only

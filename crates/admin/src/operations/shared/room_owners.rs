@@ -1,13 +1,12 @@
-//! Finds the owners of a room, and the rooms that would have none without some accounts.
+//! Finds the rooms that would have no owner without some accounts.
 
 use std::collections::{BTreeSet, HashSet};
 
 use futures_util::future::try_join_all;
-use stentor_engine::{EntityKey, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{EntityKey, QueryResult};
 use stentor_entity_core::protocol::accounts::ListAccountRooms;
-use stentor_entity_core::room_model::collection::AFFILIATIONS;
-use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, affiliation_query};
-use stentor_entity_core::state::stored::{self, ROWS_MAX};
+use stentor_entity_core::room_model::affiliation_query;
+use stentor_jobs::room_owners::is_owner;
 use stentor_xmpp::BareJid;
 
 use crate::inputs::AccountJid;
@@ -44,7 +43,8 @@ pub(crate) async fn find(
     for room in owned {
         // A limited caller must not learn of another tenant's rooms.
         let is_visible = caller.domain.is_none() || context.host_of(room.domain()) == caller.domain;
-        if is_visible && owners_of(context, &room).await?.iter().all(|owner| leaving.contains(owner.as_str()))
+        if is_visible
+            && context.room_owners(&room).await?.iter().all(|owner| leaving.contains(owner.as_str()))
         {
             rooms.push(room.to_string());
         }
@@ -73,26 +73,4 @@ async fn rooms_owned_by(context: &AdminContext, account: &BareJid) -> OperationR
             return Ok(owned);
         }
     }
-}
-
-/// The owners of a room, without the deleted accounts.
-pub(crate) async fn owners_of(context: &AdminContext, room: &BareJid) -> OperationResult<Vec<BareJid>> {
-    let all = StoreQuery::Records { collection: AFFILIATIONS, after: None, limit: ROWS_MAX };
-    let results = context.read(EntityKey::Room(room.clone()), vec![all]).await?;
-    let [QueryResult::Records(records)] = &results[..] else { return Ok(Vec::new()) };
-    let mut owners = Vec::new();
-    for record in records {
-        if is_owner(record)
-            && let Ok(owner) = BareJid::parse(&record.key)
-            && context.pending_deletion(&owner).await?.is_none()
-        {
-            owners.push(owner);
-        }
-    }
-    Ok(owners)
-}
-
-fn is_owner(record: &StoredRecord) -> bool {
-    stored::decode::<AffiliationRecord>(&record.value)
-        .is_some_and(|record| record.affiliation == RoomAffiliation::Owner)
 }

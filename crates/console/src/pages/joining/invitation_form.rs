@@ -9,7 +9,7 @@ use stentor_admin::operations::people::groups;
 use stentor_admin::operations::people::invitations::{self, InvitationDetails, InvitePerson};
 use stentor_admin::{AdminRole, CallerIdentity, ControlError, Operation, OperationResult, qr};
 
-use super::{DomainChoice, FormResponse, error_notice, parse_days};
+use super::{DomainChoice, FormResponse, parse_days};
 use crate::humanize::count;
 use crate::layout::error_status;
 use crate::pages::INVITATIONS;
@@ -80,6 +80,7 @@ async fn joinable_groups(request: &ConsoleRequest, host: &str) -> OperationResul
         return Ok(joinable);
     }
     let mut input = group_list::ListGroups {
+        invited: false,
         host: parse_optional("host", host)?,
         prefix: None,
         limit: None,
@@ -101,7 +102,7 @@ pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> Ope
     let invitation = match invite(request, values).await {
         Ok(invitation) => invitation,
         Err(error) => {
-            return Ok((error_status(&error), page(request, values, Some(error_notice(&error))).await?));
+            return Ok((error_status(&error), page(request, values, Some(NoticeBox::error(&error))).await?));
         }
     };
     let mut page = empty_page();

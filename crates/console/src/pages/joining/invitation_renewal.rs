@@ -8,7 +8,7 @@ use stentor_admin::operations::people::sheet;
 
 use super::invitation_deletion::LABEL_PARAMETER;
 use super::invitation_form::link_card;
-use super::{FormResponse, error_notice, parse_days, slips_link};
+use super::{FormResponse, parse_days, slips_link};
 use crate::layout::error_status;
 use crate::pages::INVITATIONS;
 use crate::request::{ConsoleRequest, FormValues, parse_optional};
@@ -45,7 +45,7 @@ pub(super) fn page(request: &ConsoleRequest, values: &FormValues, notice: Option
 pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> FormResponse {
     let invitation = match renew(request, values).await {
         Ok(invitation) => invitation,
-        Err(error) => return (error_status(&error), page(request, values, Some(error_notice(&error)))),
+        Err(error) => return (error_status(&error), page(request, values, Some(NoticeBox::error(&error)))),
     };
     let mut page = empty_page();
     page.intro = values.get(LABEL_PARAMETER).to_owned();

@@ -22,8 +22,7 @@ pub(super) use sheet_form::spreadsheet;
 use crate::forms::FormOutcome;
 use crate::layout::{error_page, error_status};
 use crate::request::{ConsoleRequest, FormValues};
-use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, address};
-use crate::wording::error_text;
+use crate::view::{ConsolePage, PageLink, address};
 use invitation_renewal::RENEW_FIELD;
 
 const INVITE: &str = invitations::InvitePerson::METADATA.name;
@@ -104,8 +103,4 @@ fn parse_days(values: &FormValues, default: u16) -> OperationResult<u16> {
             ControlError::bad_request(format!("enter a number of days from 1 to {}", invitations::DAYS_MAX))
         }),
     }
-}
-
-fn error_notice(error: &ControlError) -> NoticeBox {
-    NoticeBox::new(StatusTone::Bad, error_text(error, &[]))
 }

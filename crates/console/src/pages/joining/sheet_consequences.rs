@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use askama::Template;
 use stentor_admin::operations::people::sheet::{SheetPerson, SheetReport};
-use stentor_admin::operations::shared::consequences::{AffectedPeople, Consequence, ConsequenceKind};
+use stentor_admin::people_plan::{AffectedPeople, Consequence, ConsequenceKind};
 
 use crate::humanize::{capital, number};
 use crate::limits::COHORT_NAMED_MAX;

@@ -2,12 +2,11 @@
 
 use actix_web::http::StatusCode;
 use askama::Template;
-use stentor_admin::inputs::TextFile;
 use stentor_admin::operations::people::invitations;
 use stentor_admin::operations::people::sheet::{self, SheetReport};
 use stentor_admin::{Operation, OperationResult};
 
-use super::{DomainChoice, FormResponse, error_notice, parse_days, sheet_preview, slips_link};
+use super::{DomainChoice, FormResponse, parse_days, sheet_preview, slips_link};
 use crate::export::export_url;
 use crate::layout::error_status;
 use crate::pages::SPREADSHEET;
@@ -73,7 +72,9 @@ pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> For
     let report = match import(request, values).await {
         Ok(report) => report,
         // The form keeps the file, so one click gives a new preview.
-        Err(error) => return (error_status(&error), page(request, values, Some(error_notice(&error))).await),
+        Err(error) => {
+            return (error_status(&error), page(request, values, Some(NoticeBox::error(&error))).await);
+        }
     };
     let mut page = sheet_preview::page(request, values, &report);
     if report.bad_rows > 0 {
@@ -84,7 +85,7 @@ pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> For
 
 async fn import(request: &ConsoleRequest, values: &FormValues) -> OperationResult<SheetReport> {
     let input = sheet::ImportSheet {
-        file: TextFile { text: values.get("file").to_owned(), ..TextFile::default() },
+        file: parse_optional("file", values.get("file"))?.unwrap_or_default(),
         host: parse_optional("host", values.get("host"))?,
         disable_missing: values.get("disable_missing") == "true",
         enable_listed: values.get("enable_listed") == "true",

@@ -42,9 +42,21 @@ impl ReliableDelivery {
         event_draft: EventDraft<'_>,
         effects: &mut Effects,
     ) {
+        let source = self.key.clone();
+        self.emit_event_for(now, hosts, source.jid().domain(), event_draft, effects);
+    }
+
+    /// Like [`Self::emit_event`], for an event that belongs to this domain, which need not be the entity's own.
+    pub(crate) fn emit_event_for(
+        &mut self,
+        now: Now,
+        hosts: &Hosts,
+        domain: &str,
+        event_draft: EventDraft<'_>,
+        effects: &mut Effects,
+    ) {
         let EventDraft { kind, text, .. } = event_draft;
         let source = self.key.clone();
-        let domain = source.jid().domain();
         let named =
             hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == event_draft.receiver.as_ref());
         let subscribed =

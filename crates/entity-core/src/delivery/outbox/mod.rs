@@ -4,20 +4,23 @@ mod events;
 mod inspect;
 mod limits;
 mod urgency;
+mod window;
 
 pub use urgency::SettleUrgency;
 
 use super::dedup::{exchange_key, rejection_key};
 use super::entry::{EntryDirection, LogEntry};
 use super::{DedupKey, ReliableDelivery};
+use crate::lazy_box::LazyBox;
 use crate::{Hosts, RouteTarget, timeouts, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, InjectedBugs,
-    LogId, Now, OutboxEntryId, StreamId,
+    LogId, Now, OutboxEntryId, StoreWrite, StreamId,
 };
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
+use window::SendWindow;
 
 /// The token of the timer that retransmits forwards. The entity hands it to [`ReliableDelivery::on_retry_timer`].
 pub const RETRY_TIMER: u64 = 0;
@@ -53,6 +56,7 @@ pub(super) struct Outbox {
     settle_urgency: SettleUrgency,
     /// The receivers and ids of confirmed messages to other servers, because an error can still arrive for them.
     bounceable: Vec<DedupKey>,
+    window: LazyBox<SendWindow>,
 }
 
 /// A message to be sent.
@@ -212,6 +216,27 @@ impl ReliableDelivery {
         let Some(entry) = self.outbox.unsettled.get_mut(&id) else { return false };
         entry.message.is_archived = false;
         true
+    }
+
+    /// Replaces the stanza of an unconfirmed message of the entity itself. The queue for another server gets it at once,
+    /// because it may hold the earlier stanza for long.
+    pub fn replace(&mut self, id: LogId, stanza: Stanza, effects: &mut Effects) {
+        if !self.is_unconfirmed(id) {
+            return;
+        }
+        let Some(mut entry) = self.outbox.remove(id) else { return };
+        let accepted = Now { unix: entry.accepted_at, ..Now::default() };
+        let log_entry = LogEntry::new(accepted, EntryDirection::Out(None), stanza.clone());
+        effects.write(StoreWrite::Amend { id, value: Some(log_entry.to_bytes()) });
+        entry.message.stanza = stanza.clone();
+        let target = entry.target.clone();
+        self.outbox.insert(id, entry);
+        if matches!(target, EntityKey::Domain(_)) {
+            let before = self.outbox.unsettled.range(..id).rfind(|(_, entry)| entry.target == target);
+            let previous = before.map(|(id, _)| *id);
+            let name = OutboxEntryId { sender: self.key.clone(), id };
+            effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));
+        }
     }
 
     /// Restores a log entry with `way='out'`. If the recipient's domain has left the settings, the message counts as
@@ -376,6 +401,7 @@ impl ReliableDelivery {
         if !self.bounces.is_empty() {
             self.on_bounce_stored(&confirmation, effects);
         }
+        self.advance_window(now, Some(confirmation.id), effects);
         match confirmation.outcome {
             ForwardOutcome::Gap => self.retry_after_gap(now, &confirmation.target, effects),
             ForwardOutcome::Deferred => {
@@ -476,6 +502,7 @@ impl ReliableDelivery {
         if !self.bounces.is_empty() {
             self.retry_bounces(effects);
         }
+        self.advance_window(now, None, effects);
         self.retry(now, None, effects);
     }
 
@@ -492,7 +519,7 @@ impl ReliableDelivery {
         let mut due = Vec::new();
         for (id, entry) in &self.outbox.unsettled {
             let previous = last.insert(&entry.target, *id);
-            if is_due(entry) {
+            if is_due(entry) && (only.is_some() || !self.outbox.window.is_queued(*id)) {
                 due.push((*id, if links_previous { previous } else { None }));
             }
         }

@@ -13,8 +13,14 @@ new-password = New password
 new-password-again = Repeat the new password
 length = At least { $length } characters.
 change-password = Change the password
-change-password-hint = Your contacts and messages stay. All your devices are logged out.
+change-password-hint = Your contacts and messages stay. All your devices are logged out, and your open invitations stop working.
 password-changed = Your password is changed
+form-continue = Continue
+form-done-title = This is already done
+form-done = You sent this form before, and it worked. Nothing was done a second time.
+form-unfinished-title = This form was already sent
+form-unfinished = The server is still working on it, or was interrupted. Check the result before you fill it in again.
+form-later-title = This form cannot be sent now
 
 ## Problems.
 
@@ -41,6 +47,16 @@ home-apps = Log in with your address, such as { $address }. Any XMPP app works, 
 home-account = Manage your account
 home-new = No account yet?
 home-ask = Ask the people who run this server for an invitation.
+
+## The web chat
+
+chat-name = Web chat
+chat-waiting = Not sent yet. Waiting for the connection…
+chat-not-sent = It was not sent. Send it again.
+chat-account-disabled = This account is disabled or deleted. Ask your administrator.
+chat-logged-out = You were logged out on this device. Log in again.
+chat-upload-failed = This file was not sent:
+chat-upload-interrupted = The upload was interrupted. Send the file again.
 
 ## An invitation
 
@@ -78,11 +94,17 @@ account-log-in = Log in
 account-log-out = Log out
 account-wrong = The address or the password is wrong.
 account-disabled = This account is disabled. Ask your administrator.
+account-is-deleted = This account is deleted. An administrator can restore it until { $date }.
+account-expired = Your login has ended, so nothing was changed. Log in, and try again.
 account-wrong-password = The current password is wrong.
 account-refused = That did not work. Nothing was changed.
 account-saved = The change is saved
 account-profile = Name and picture
 account-name = The name that your contacts see
+account-own-name = The name in your profile
+account-muted = You are muted until { $time }. Until then you cannot change your name or picture.
+account-assigned-name = Contact lists on this server show the name that an administrator gave you: { $name }
+account-own-name-saved = Your profile is saved. Only an administrator can change your name in contact lists
 account-name-conflict = Your name was changed elsewhere after you opened this page. Nothing was saved. Check the name below, and save again.
 account-picture = Picture
 account-no-picture = Remove the picture
@@ -100,8 +122,9 @@ account-open = Open invitations: { $count }
 account-invite = Invite somebody
 account-withdraw = Withdraw all
 account-link = Send this link. It works once, and is shown only now.
+account-invitations-ended = Your password is changed. Your open invitations no longer work, so invite those people again
 account-data = Your data
-account-data-hint = One file has your profile, your contacts and your messages. Uploaded files are not in it.
+account-data-hint = One ZIP file has your profile, contacts, groups, rooms, messages and uploaded files.
 account-export = Download your data
 account-delete = Delete the account
 account-delete-hint = This deletes your contacts, messages and files. It cannot be undone.

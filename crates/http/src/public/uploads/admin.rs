@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use actix_web::web::Data;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use stentor_transfer::{FileRequest, FileResponse};
 use tokio::sync::{mpsc, oneshot};
@@ -163,6 +163,19 @@ impl UploadAdmin {
         self.run(move |uploads| {
             Box::pin(async move {
                 transfer::handle_request(&uploads, &mut *uploads.current_import.lock().await, request).await
+            })
+        })
+        .await
+    }
+
+    /// The slots of the files of each account, for an export. One job lists them all, so that it fills no queue.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn slots_of(&self, accounts: Vec<String>) -> Result<Vec<Vec<String>>, UploadAdminError> {
+        self.run(move |uploads| {
+            Box::pin(async move {
+                try_join_all(accounts.iter().map(|account| transfer::slots(&uploads, account))).await
             })
         })
         .await

@@ -131,6 +131,7 @@ impl S3Refusal {
             _ if self.status == StatusCode::FORBIDDEN && self.message.to_lowercase().contains("virtual") => {
                 "set s3.virtual_host = true"
             }
+            "" if self.message.is_empty() => "run `stentor check` for the cause",
             _ if matches!(self.status, StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED) => {
                 "check the access key and its permissions"
             }
@@ -176,6 +177,7 @@ mod tests {
             ),
             (403, "AccessDenied", "<Message>No\nway.</Message>", false, "No way; check the access key"),
             (403, "RequestTimeTooSkewed", "", false, "clock"),
+            (403, "", "", false, "403 Forbidden; run `stentor check`"),
             (403, "Forbidden", "<Message>Use a virtual host.</Message>", false, "s3.virtual_host"),
             (400, "AuthorizationHeaderMalformed", "<Region>garage</Region>", false, "in the region garage"),
             (400, "AuthorizationHeaderMalformed", "", false, "check s3.region"),

@@ -88,7 +88,8 @@ impl S3Client {
         // It is among the files, because a key may have rights only there. No file has such a name.
         let object = format!("files/check-{}", unix_time().as_nanos());
         self.write(&object, PROBE).await?;
-        let read = async { self.check_status(self.head(&object, &[]).await?).await };
+        // Not with HEAD, whose error would not say why it is refused.
+        let read = async { self.check_status(self.get(&object, &[]).await?).await };
         let read = read.await.map(drop);
         let is_kept = read.and(self.remove(&object).await)?;
         if is_kept {

@@ -33,6 +33,17 @@ pub(super) struct FileImport {
     stored: JoinHandle<Result<(), UploadError>>,
 }
 
+/// The slots of an account's files.
+pub(super) async fn slots(upload_manager: &UploadManager, account: &str) -> Result<Vec<String>, UploadError> {
+    let mut files = upload_manager.storage.account_files(account).await?;
+    if !files.is_empty() {
+        // An earlier account with this name may have left files.
+        let removed = (upload_manager.removed.0)(account).await;
+        files.retain(|file| removed < Some(file.time));
+    }
+    Ok(files.into_iter().map(|file| file.name).collect())
+}
+
 /// Handles a request of an import or an export.
 pub(super) async fn handle_request(
     upload_manager: &Data<UploadManager>,
@@ -40,13 +51,7 @@ pub(super) async fn handle_request(
     request: FileRequest,
 ) -> Result<FileResponse, UploadError> {
     let (account, slot, name, bytes, offset, part) = match request {
-        FileRequest::List(account) => {
-            let mut files = upload_manager.storage.account_files(&account).await?;
-            // An earlier account with this name may have left files.
-            let removed = (upload_manager.removed.0)(&account).await;
-            files.retain(|file| removed < Some(file.time));
-            return Ok(FileResponse::Slots(files.into_iter().map(|file| file.name).collect()));
-        }
+        FileRequest::List(account) => return slots(upload_manager, &account).await.map(FileResponse::Slots),
         FileRequest::Name { account, slot } => {
             return upload_manager
                 .read_file_name(&account, &stored_file_name(&slot))

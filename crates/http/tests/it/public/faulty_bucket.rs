@@ -21,6 +21,8 @@ struct FakeBucketState {
     /// Injected responses, each used once: the prefix of the request, and the status with further headers. An error
     /// code may follow after `|`.
     faults: Vec<(String, &'static str)>,
+    /// The response to all other requests, in the same form.
+    lasting_fault: Option<&'static str>,
     /// The head of the last request.
     head: String,
 }
@@ -78,9 +80,9 @@ fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
     let mut state = state.lock().expect("no panic");
     state.head.clone_from(&head);
     let fault = state.faults.iter().position(|(request, _)| head.starts_with(request));
+    let fault = fault.map(|fault| state.faults.remove(fault).1).or(state.lasting_fault);
     let (status, body) = match (fault, method) {
         (Some(fault), _) => {
-            let fault = state.faults.remove(fault).1;
             let (status, code) = fault.split_once('|').unwrap_or((fault, ""));
             (status, format!("<Error><Code>{code}</Code></Error>").into_bytes())
         }
@@ -129,6 +131,35 @@ fn refused_upload_is_counted_and_reported_until_one_succeeds() {
     assert_eq!((failure(), space.failed()), (None, 1));
 }
 
+/// An upload begins with HEAD, whose error has no body, and so no code.
+#[test]
+fn refusal_without_a_code_refers_to_the_check_which_finds_the_cause() {
+    for (fault, advice) in [
+        ("403 Forbidden|RequestTimeTooSkewed", "set this machine's clock"),
+        ("400 Bad Request|ExpiredToken", "s3.credentials_file"),
+    ] {
+        let server = FaultyBucket::start();
+        let web = on(&server.location(), HOUR);
+        server.state().lasting_fault = Some(fault);
+        assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 502 bad gateway");
+        let failure = System::new().block_on(web.server.files().recent_failure());
+        let failure = failure.unwrap().unwrap();
+        assert!(failure.contains("run `stentor check`"), "{failure}");
+        let error = check_bucket(server.bucket.clone()).expect_err("it is refused").to_string();
+        assert!(error.contains(advice), "{error}");
+    }
+}
+
+#[test]
+fn check_names_the_cause_if_the_key_may_not_read() {
+    let server = FaultyBucket::start();
+    for request in ["HEAD /b/files", "GET /b/files"] {
+        server.fail(request, "403 Forbidden|AccessDenied");
+    }
+    let error = check_bucket(server.bucket.clone()).expect_err("it is refused").to_string();
+    assert!(error.contains("AccessDenied; check the access key and its permissions"), "{error}");
+}
+
 #[test]
 fn erasure_reports_versions_only_if_the_bucket_keeps_them() {
     let server = FaultyBucket::start();
@@ -163,7 +194,7 @@ fn check_tests_each_permission_and_reports_the_region() {
     let server = FaultyBucket::start();
     check_bucket(server.bucket.clone()).expect("it can be used");
     assert!(server.state().objects.is_empty());
-    for request in ["PUT", "HEAD", "DELETE"] {
+    for request in ["PUT", "GET /b/files", "DELETE"] {
         server.fail(request, "403 Forbidden");
         assert_matches!(check_bucket(server.bucket.clone()), Err(BucketError::Rejected { .. }), "{request}");
     }

@@ -106,6 +106,7 @@ impl TestWebServer {
             bosh: BoshHandler(Box::new(|_, body| Box::pin(async { String::from_utf8(body).expect("text") }))),
             invitations: Box::new(pages::OneInvitation),
             resets: Box::new(pages::OneReset),
+            forms: Box::new(pages::NoReceipts),
             account: None,
             operator: stentor_http::OperatorBranding::default(),
             chat: folder.path().join("chat"),

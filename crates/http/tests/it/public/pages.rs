@@ -1,8 +1,9 @@
 //! The server's own pages: `/`, invitations and password resets.
 
+use stentor_http::forms::{FormHandler, FormReceipts, FormResult, FormSubmission};
 use stentor_http::{
-    AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, PasswordResetBackend,
-    PasswordResetRequest, SignupRequest,
+    AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, LocalFuture,
+    PasswordResetBackend, PasswordResetRequest, SignupRequest,
 };
 
 use super::TestWebServer;
@@ -54,6 +55,23 @@ impl PasswordResetBackend for OneReset {
         Box::pin(async move {
             if password == "bad" { Err(AccountLinkError::Rejected("No.".to_owned())) } else { Ok(()) }
         })
+    }
+}
+
+/// Carries out every submission.
+pub(super) struct NoReceipts;
+
+impl FormReceipts for NoReceipts {
+    fn handle_once(&self, _: Option<FormSubmission>, handler: FormHandler) -> LocalFuture<'_, FormResult> {
+        Box::pin(async { Ok(handler.await) })
+    }
+}
+
+#[test]
+fn link_with_final_slash_leads_to_its_page() {
+    let web = TestWebServer::start();
+    for link in ["/invite/example.org/good/", "/reset/ann@example.org/good/"] {
+        web.check(&format!("GET {link} HTTP/1.1\nHost: example.org"), &["303", "location: ../good"]);
     }
 }
 

@@ -1,22 +1,33 @@
 //! Compares the accounts of a domain with a listing, and changes those that differ.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::future::ready;
 use std::time::Instant;
 
 use futures_util::future::{join_all, try_join_all};
-use stentor_logins::ldap::{LdapUserStatus, LdapUsers};
+use stentor_logins::ldap::{LdapListing, LdapUserStatus, LdapUsers};
 use stentor_logins::{LoginTrace, ProviderUserStatus};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
 use super::LdapSyncRound;
+use super::hold::hold_back;
 use super::limits::CONCURRENT_DISABLES_MAX;
+use super::newcomers::restricted_people;
 use super::plan::{DisableReason, LdapAccountChange, LdapSyncPlan, decide};
 use super::round::require_open;
+use crate::groups::directory_groups;
 use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY};
 use crate::providers::AdmissionOutcome;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{ControlError, ControlErrorKind, ControlResult};
+
+fn reserved_name_error() -> ControlError {
+    ControlError::conflict(
+        "the name is reserved, for example because its account was deleted; `stentor user create --no-password` \
+         makes it available",
+    )
+}
 
 impl LdapSyncRound<'_> {
     /// Plans the account changes. It reads the store, and loads no account.
@@ -41,29 +52,118 @@ impl LdapSyncRound<'_> {
                         false => self.taken.extend(name.cloned()),
                     }
                 }
+                let is_unlisted = match status {
+                    None => account.is_external,
+                    Some(LdapUserStatus::Ambiguous(_)) => true,
+                    Some(_) => name.is_some_and(|name| self.taken.contains(name)),
+                };
+                if is_unlisted {
+                    self.unlisted.extend(jid.local().map(str::to_owned));
+                }
+                let enables = account.suspension.is_some()
+                    && matches!(change, Some(LdapAccountChange::Enable | LdapAccountChange::Relink));
+                if enables && name.is_some_and(|name| ldap_users.unconfirmed.contains(name)) {
+                    change = None;
+                }
                 plan.changes.extend(change.map(|change| (jid.clone(), change)));
                 plan.enabled +=
                     usize::from(!account.is_disabled && (account.is_external || status.is_some()));
             }
         }
-        for (name, status) in ldap_users.by_name.iter().filter(|(name, _)| !seen.contains(name)) {
-            plan.changes.extend(self.jid(name).zip(decide(Some(status), None)));
+        for (name, status) in &ldap_users.by_name {
+            if !seen.contains(name) && !ldap_users.unconfirmed.contains(name) {
+                plan.changes.extend(self.jid(name).zip(decide(Some(status), None)));
+            }
         }
         Ok(plan)
     }
 
-    /// Applies the plan. Disabling goes first, so that many new people do not delay it. After each batch, it pauses
-    /// for as long as the batch took, up to `WALK_RETRY_DELAY`.
-    pub(super) async fn apply(&mut self, plan: LdapSyncPlan, ldap_users: &LdapUsers) -> ControlResult<()> {
-        let total = plan.changes.len();
-        let mut done = 0;
-        let (disabled, others): (Vec<_>, Vec<_>) =
+    /// Reports the plan of a dry run, and takes out the accounts that could not be created.
+    pub(super) async fn preview(&mut self, plan: &mut LdapSyncPlan) -> ControlResult<()> {
+        for (jid, change) in std::mem::take(&mut plan.changes) {
+            if change == LdapAccountChange::Create && self.context.providers.is_reserved(&jid).await? {
+                self.record_failure(&jid, &reserved_name_error())?;
+            } else {
+                self.report.record_change(&jid, change);
+                plan.changes.push((jid, change));
+            }
+        }
+        Ok(())
+    }
+
+    /// Holds back a plan that disables too many accounts.
+    pub(super) async fn limit_disables(&mut self, plan: &mut LdapSyncPlan, listing: &LdapListing) {
+        let missing = plan.missing();
+        let allowed = self.losses_max(plan.enabled);
+        let held = hold_back(&missing, &self.held.accounts, allowed);
+        let deleted = self.newly_deleted(&held, listing).await;
+        // Lost permissions look like deletions, so these have the same limit.
+        self.held.accounts = if deleted.len() <= allowed { &held - &deleted } else { held };
+        if self.held.accounts.is_empty() {
+            return;
+        }
+        plan.hold(&self.held.accounts);
+        self.errors.push(format!(
+            "the sync would disable {} of {} accounts, but disable_percent_max allows {allowed}; run \
+             `stentor ldap sync` with --dry-run to list them, or with --force to disable them",
+            missing.len(),
+            plan.enabled
+        ));
+    }
+
+    /// The deleted people among those whom this round is the first to hold back. They are no part of an accident that has
+    /// moved or filtered out the others. Empty if the directory does not say.
+    async fn newly_deleted(&self, held: &BTreeSet<String>, listing: &LdapListing) -> BTreeSet<String> {
+        let localparts: Vec<&str> = held.difference(&self.held.accounts).map(String::as_str).collect();
+        if localparts.is_empty() {
+            return BTreeSet::new();
+        }
+        self.ldap.deleted_users(self.domain, listing, &localparts).await.unwrap_or_else(|error| {
+            tracing::warn!(
+                domain = self.domain, %error,
+                "could not find out which missing users were deleted; all wait for `stentor ldap sync --force`"
+            );
+            BTreeSet::new()
+        })
+    }
+
+    /// Applies the plan. Disabling goes first, so that nothing else delays it.
+    pub(super) async fn apply(&mut self, plan: LdapSyncPlan, listing: &LdapListing) -> ControlResult<()> {
+        let (disabled, mut others): (Vec<_>, Vec<_>) =
             plan.changes.into_iter().partition(|(_, change)| matches!(change, LdapAccountChange::Disable(_)));
-        for page in disabled.chunks(CONCURRENT_DISABLES_MAX).chain(others.chunks(WALK_PAGE_SIZE)) {
+        let mut restricted = BTreeSet::new();
+        self.apply_changes(&disabled, CONCURRENT_DISABLES_MAX, &listing.users, &restricted).await?;
+        if others.iter().any(|(_, change)| *change == LdapAccountChange::Create) {
+            let stored = directory_groups(&self.context.administration, self.domain).await?;
+            match restricted_people(listing, stored, self.options.relinks) {
+                Ok(people) => restricted = people,
+                Err(error) => {
+                    others.retain(|(_, change)| *change != LdapAccountChange::Create);
+                    self.errors.push(format!("no account was created, because {error}"));
+                }
+            }
+        }
+        self.apply_changes(&others, WALK_PAGE_SIZE, &listing.users, &restricted).await
+    }
+
+    /// After each batch, it pauses for as long as the batch took, up to `WALK_RETRY_DELAY`. The new accounts of the
+    /// `restricted` people begin with a restriction.
+    async fn apply_changes(
+        &mut self,
+        changes: &[(BareJid, LdapAccountChange)],
+        batch_size: usize,
+        ldap_users: &LdapUsers,
+        restricted: &BTreeSet<String>,
+    ) -> ControlResult<()> {
+        let total = changes.len();
+        let mut done = 0;
+        for page in changes.chunks(batch_size) {
             require_open(self.context, self.domain)?;
             let begun = Instant::now();
-            let results =
-                join_all(page.iter().map(|(jid, change)| self.apply_change(jid, *change, ldap_users))).await;
+            let results = join_all(
+                page.iter().map(|(jid, change)| self.apply_change(jid, *change, ldap_users, restricted)),
+            )
+            .await;
             for ((jid, change), result) in page.iter().zip(results) {
                 match result {
                     Ok(true) => self.report.record_change(jid, *change),
@@ -84,6 +184,7 @@ impl LdapSyncRound<'_> {
         jid: &BareJid,
         change: LdapAccountChange,
         ldap_users: &LdapUsers,
+        restricted: &BTreeSet<String>,
     ) -> ControlResult<bool> {
         match (change, jid.local().and_then(|name| ldap_users.by_name.get(name))) {
             (LdapAccountChange::Disable(cause), _) => self.disable(jid, cause).await,
@@ -91,15 +192,13 @@ impl LdapSyncRound<'_> {
                 self.context.providers.relink(jid, identity).await.and(Ok(true))
             }
             (_, Some(LdapUserStatus::Enabled { identity, .. })) => {
-                match self.context.providers.admit(jid, identity).await? {
+                let is_restricted = ready(Ok(restricted.contains(&identity.user)));
+                match self.context.providers.admit_newcomer(jid, identity, is_restricted).await? {
                     AdmissionOutcome::Created | AdmissionOutcome::Admitted => Ok(true),
                     AdmissionOutcome::Disabled | AdmissionOutcome::OtherIdentity => {
                         Ok(change == LdapAccountChange::Link)
                     }
-                    AdmissionOutcome::Reserved => Err(ControlError::conflict(
-                        "the name is reserved, for example because its account was deleted; \
-                         `stentor user create --no-password` makes it available",
-                    )),
+                    AdmissionOutcome::Reserved => Err(reserved_name_error()),
                 }
             }
             _ => Ok(false),

@@ -1,9 +1,13 @@
 //! The health of the LDAP directories.
 
+use stentor_logins::ldap::ACCOUNT_CONTROL;
+
 use super::LdapSyncReport;
 use super::limits::HEALTH_DOMAINS_MAX;
 use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope, summarize_names};
 use crate::{ControlResult, JobContext};
+
+const STATUS_COMMAND: &str = "stentor ldap status";
 
 /// Reports the domains whose last round has failed.
 pub(crate) const HEALTH: HealthCheck<JobContext> =
@@ -26,15 +30,25 @@ fn synchronized_domains(context: &JobContext) -> Vec<String> {
 
 async fn alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> {
     let mut failing = Vec::new();
+    let mut unconfirmed = Vec::new();
     for domain in synchronized_domains(context) {
-        if LdapSyncReport::load_last(context, &domain).await?.is_some_and(|report| report.error.is_some()) {
-            failing.push(domain);
+        match LdapSyncReport::load_last(context, &domain).await? {
+            Some(report) if !report.unconfirmed.is_empty() => unconfirmed.push(domain),
+            Some(report) if report.error.is_some() => failing.push(domain),
+            _ => {}
         }
     }
-    if failing.is_empty() {
-        return Ok(Vec::new());
+    let mut alerts = Vec::new();
+    if !failing.is_empty() {
+        let text = format!("The last LDAP sync failed: {}.", summarize_names(&failing));
+        alerts.push(AlertSubject::Directory.warning(text).with_command(STATUS_COMMAND));
     }
-    let text =
-        format!("The last LDAP sync failed: {}. See `stentor ldap status`.", summarize_names(&failing));
-    Ok(vec![AlertSubject::Directory.warning(text)])
+    if !unconfirmed.is_empty() {
+        let text = format!(
+            "The LDAP sync cannot read {ACCOUNT_CONTROL}, so disabled users stay logged in: {}.",
+            summarize_names(&unconfirmed)
+        );
+        alerts.push(AlertSubject::Directory.warning(text).with_command(STATUS_COMMAND));
+    }
+    Ok(alerts)
 }

@@ -1,10 +1,11 @@
 //! Decides which change each account needs, and limits the changes of one round.
 
+use std::collections::BTreeSet;
+
 use stentor_entity_core::account_model::DisabledBy;
 use stentor_logins::ldap::LdapUserStatus;
 use stentor_xmpp::BareJid;
 
-use super::limits::DISABLE_GUARD_MIN;
 use crate::providers::ExternalAccountState;
 
 /// The change that brings an account in line with the directory.
@@ -78,26 +79,25 @@ pub(super) struct LdapSyncPlan {
 }
 
 impl LdapSyncPlan {
-    /// Holds back a plan that disables too many accounts, and returns the reason. A wrong filter or lost permissions
-    /// yield a listing that only looks complete. Users that the directory itself marks as disabled stay in the plan,
-    /// unless they alone exceed the limit.
-    pub(super) fn limit_disables(&mut self, percent_max: u64) -> Result<(), String> {
-        let allowed = DISABLE_GUARD_MIN.max(self.enabled * percent_max as usize / 100);
-        let enabled = self.enabled;
-        let disabled =
-            self.changes.iter().filter(|(_, change)| matches!(change, LdapAccountChange::Disable(_))).count();
-        if disabled <= allowed {
-            return Ok(());
-        }
-        self.changes.retain(|(_, change)| *change == LdapAccountChange::Disable(DisableReason::Disabled));
-        if self.changes.len() > allowed {
-            self.changes.clear();
-        }
-        Err(format!(
-            "the sync would disable {disabled} of {enabled} accounts, but disable_percent_max \
-             allows {allowed}; run `stentor ldap sync` with --dry-run to list them, or with \
-             --force to disable them"
-        ))
+    /// The localparts of the accounts that the plan disables because the listing lacks their people. Somebody whom the
+    /// directory marks as disabled is not among them: that is no accident of a search, and it must never wait.
+    pub(super) fn missing(&self) -> BTreeSet<String> {
+        let is_missing = |change: LdapAccountChange| {
+            matches!(
+                change,
+                LdapAccountChange::Disable(DisableReason::Missing | DisableReason::OtherIdentity)
+            )
+        };
+        let missing = self.changes.iter().filter(|(_, change)| is_missing(*change));
+        missing.filter_map(|(jid, _)| jid.local().map(str::to_owned)).collect()
+    }
+
+    /// Leaves these accounts as they are. Their number puts the listing in doubt, so it only disables the other leavers.
+    pub(super) fn hold(&mut self, held: &BTreeSet<String>) {
+        self.changes.retain(|(jid, change)| {
+            matches!(change, LdapAccountChange::Disable(_))
+                && jid.local().is_none_or(|name| !held.contains(name))
+        });
     }
 }
 
@@ -171,28 +171,20 @@ mod tests {
     }
 
     #[test]
-    fn plan_that_disables_too_many_is_held_back() {
-        // Enabled accounts, missing people, disabled people, and the changes that stay if the plan is held back.
-        for (enabled, missing, disabled, held) in [
-            (10, 10, 0, None),
-            (11, 11, 0, Some(0)),
-            (100, 19, 1, None),
-            (100, 20, 1, Some(1)),
-            (100, 0, 21, Some(0)),
-        ] {
-            let changes = [
-                (missing, LdapAccountChange::Disable(DisableReason::Missing)),
-                (disabled, LdapAccountChange::Disable(DisableReason::Disabled)),
-                (1, LdapAccountChange::Create),
-            ];
-            let jid = BareJid::parse("a@example.org").unwrap();
-            let changes = changes.into_iter().flat_map(|(count, change)| vec![(jid.clone(), change); count]);
-            let mut plan = LdapSyncPlan { changes: changes.collect(), enabled };
-            assert_eq!(
-                plan.limit_disables(20).err().map(|_| plan.changes.len()),
-                held,
-                "{enabled} {missing} {disabled}"
-            );
-        }
+    fn held_plan_still_disables_other_leavers() {
+        let jid = |name: &str| BareJid::new(Some(name), "example.org").unwrap();
+        let changes = [
+            ("moved", LdapAccountChange::Disable(DisableReason::Missing)),
+            ("deleted", LdapAccountChange::Disable(DisableReason::Missing)),
+            ("dismissed", LdapAccountChange::Disable(DisableReason::Disabled)),
+            ("new", LdapAccountChange::Create),
+            ("former", LdapAccountChange::Enable),
+        ];
+        let mut plan =
+            LdapSyncPlan { changes: changes.map(|(name, change)| (jid(name), change)).into(), enabled: 5 };
+        assert_eq!(Vec::from_iter(plan.missing()), ["deleted", "moved"]);
+        plan.hold(&BTreeSet::from(["moved".to_owned()]));
+        let remaining: Vec<BareJid> = plan.changes.into_iter().map(|(jid, _)| jid).collect();
+        assert_eq!(remaining, ["deleted", "dismissed"].map(jid));
     }
 }

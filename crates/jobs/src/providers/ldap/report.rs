@@ -7,8 +7,11 @@ use stentor_entity_core::registry;
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 
+use super::LdapSyncRound;
+use super::hold::HeldChanges;
 use super::limits::{NAME_CHARACTERS_MAX, NAMES_MAX};
 use super::plan::LdapAccountChange;
+use crate::people_plan::Consequence;
 use crate::registry::VERSION;
 use crate::{ControlResult, JobContext};
 
@@ -34,12 +37,21 @@ pub struct LdapSyncReport {
     pub disabled: TruncatedNameList,
     /// All groups of the directory, each with the number of its members.
     pub groups: TruncatedNameList,
-    /// Those that are new or have changed. A dry run does not compare them.
+    /// Those that are new or have changed.
     pub groups_changed: TruncatedNameList,
-    /// Groups that the directory no longer has.
+    /// Groups that the directory no longer has, and that became dormant.
     pub groups_removed: TruncatedNameList,
     /// People and groups that were left out, each with the reason.
     pub problems: TruncatedNameList,
+    /// People of whom the directory does not show whether they are disabled. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "TruncatedNameList::is_empty")]
+    pub unconfirmed: TruncatedNameList,
+    /// The first hundred consequences that the operator may not expect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The restrictions that begin or stay, with everybody whom they concern. Only `ldap.sync` returns them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<Consequence>,
     /// Why the round did not do all its work.
     pub error: Option<String>,
 }
@@ -55,21 +67,44 @@ pub struct TruncatedNameList {
 }
 
 impl TruncatedNameList {
-    pub(super) fn add(&mut self, mut name: String) {
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    pub(super) fn add(&mut self, name: String) {
         self.count += 1;
-        if let Some((end, _)) = name.char_indices().nth(NAME_CHARACTERS_MAX) {
-            name.replace_range(end.., "…");
-        }
-        if self.first.len() < NAMES_MAX {
-            self.first.push(name);
-        }
+        push_truncated(&mut self.first, name);
     }
 }
 
+fn push_truncated(list: &mut Vec<String>, mut text: String) {
+    if let Some((end, _)) = text.char_indices().nth(NAME_CHARACTERS_MAX) {
+        text.replace_range(end.., "…");
+    }
+    if list.len() < NAMES_MAX {
+        list.push(text);
+    }
+}
+
+/// The record of a domain's last round. Each round replaces it, so it does no harm that 0.5.0 drops some of its fields.
 #[derive(Serialize, Deserialize)]
-struct StoredSyncReport<T> {
+pub(super) struct StoredSyncReport {
     v: u8,
-    report: T,
+    report: LdapSyncReport,
+    #[serde(default)]
+    pub(super) held: HeldChanges,
+}
+
+impl StoredSyncReport {
+    pub(super) async fn load(context: &JobContext, domain: &str) -> ControlResult<Option<Self>> {
+        context.registry_record(&record_name(domain)).await
+    }
+}
+
+impl LdapSyncRound<'_> {
+    pub(super) fn record_warning(&mut self, warning: String) {
+        push_truncated(&mut self.report.warnings, warning);
+    }
 }
 
 impl LdapSyncReport {
@@ -86,14 +121,18 @@ impl LdapSyncReport {
 
     /// The report of the last round at a domain.
     pub async fn load_last(context: &JobContext, domain: &str) -> ControlResult<Option<Self>> {
-        Ok(context
-            .registry_record::<StoredSyncReport<Self>>(&record_name(domain))
-            .await?
-            .map(|stored| stored.report))
+        Ok(StoredSyncReport::load(context, domain).await?.map(|stored| stored.report))
     }
 
-    pub(super) async fn store(&self, context: &JobContext, domain: &str) -> ControlResult<()> {
-        let value = serde_json::to_string(&StoredSyncReport { v: VERSION, report: self }).unwrap_or_default();
+    pub(super) async fn store(
+        &self,
+        context: &JobContext,
+        domain: &str,
+        held: HeldChanges,
+    ) -> ControlResult<()> {
+        let report = Self { consequences: Vec::new(), ..self.clone() };
+        let held = if held.is_storable() { held } else { HeldChanges::default() };
+        let value = serde_json::to_string(&StoredSyncReport { v: VERSION, report, held }).unwrap_or_default();
         context
             .update_registry(registry::RegistryRequest::Write(vec![(record_name(domain), Some(value))]))
             .await

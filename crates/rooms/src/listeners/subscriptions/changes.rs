@@ -40,7 +40,7 @@ impl RoomMucSubView<'_> {
         match self.members().subscriber_count() < SUBSCRIBERS_MAX || self.members().subscriber(user).is_some()
         {
             true => Ok(()),
-            false => Err(limit::full("subscribers of a room", SUBSCRIBERS_MAX)),
+            false => Err(limit::quota("subscribers of a room", SUBSCRIBERS_MAX)),
         }
     }
 
@@ -135,6 +135,7 @@ impl RoomMucSubView<'_> {
             undecided_after: None,
             details: Some(self.config().into()),
             since: None,
+            last_messages: Vec::new(),
         })
     }
 
@@ -165,7 +166,8 @@ impl RoomMucSubView<'_> {
         self.unsubscribe([user], notice);
     }
 
-    /// Ends the subscriptions of these people. They still get the messages up to now, unless the room has ended.
+    /// Ends the subscriptions of these people. They still get the messages up to now, or the recent ones if the room has
+    /// ended.
     pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>, notice: ChangeNotice) {
         let mut ended = Vec::new();
         for user in users {
@@ -187,6 +189,9 @@ impl RoomMucSubView<'_> {
                 self.change_notice(&user, ("unsubscribe", &subscriber.nick), notice, &text)
             };
             message.push(&RoomSubscriptionEnd { last }.to_element());
+            if let Some(last_messages) = self.last_messages.remove(&user) {
+                message.push(&last_messages.to_element());
+            }
             if let RoomLifecycle::Destroyed(tombstone) = self.lifecycle()
                 && (tombstone.reason.is_some() || tombstone.alternate.is_some())
                 && let Some(actor) = &tombstone.actor

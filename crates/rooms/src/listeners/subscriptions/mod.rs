@@ -4,6 +4,7 @@
 mod bans;
 mod changes;
 mod details;
+mod last_messages;
 mod members;
 mod recheck;
 mod requests;

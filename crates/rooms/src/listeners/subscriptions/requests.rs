@@ -91,7 +91,8 @@ impl RoomMucSubView<'_> {
         let nick =
             payload.attribute("nick").filter(|nick| !nick.is_empty()).ok_or(StanzaCondition::BadRequest)?;
         let wanted = self.jid().with_resource(nick).map_err(|_| StanzaCondition::JidMalformed)?;
-        let address = &self.fixed_address(user).unwrap_or(wanted);
+        let address =
+            &self.fixed_address(user).unwrap_or_else(|| self.permitted_address(request, user, wanted));
         self.check_subscriber(user)?;
         let is_of_client = is_client_of(user, from);
         if !is_of_client && claims.is_none() && self.needs_claims() {

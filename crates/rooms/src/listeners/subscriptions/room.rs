@@ -10,8 +10,9 @@ use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{DescribeRoomMembers, SubscriptionObstacle};
 use stentor_entity_core::protocol::subscriptions::{
-    DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
-    RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
+    DeclineSubscription, LastRoomMessages, NS, PendingMember, PendingSubscription, ResumeSubscription,
+    RoomLogPosition, RoomLogTailAck, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd,
+    SubscriberCheck, TransientEventMarker,
 };
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_entity_core::room_model::collection::ROOM;
@@ -48,6 +49,8 @@ pub(crate) struct RoomMucSub {
     pub(super) next_suspended_check: u64,
     /// Milliseconds until the next attempt to subscribe members about whom the scripts have not decided.
     pub(super) retry_delay: u64,
+    /// While the room ends: its recent messages, for each subscriber who may read them.
+    pub(super) last_messages: BTreeMap<BareJid, LastRoomMessages>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -126,6 +129,7 @@ impl RoomListener for RoomMucSub {
             RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
             RoomFact::TakenOver => room.unsubscribe_all(ChangeNotice::Transient),
             _ if !room.members().has_subscribers() => {}
+            RoomFact::Ending => room.keep_last_messages(),
             RoomFact::MessagesImported { after } => room.skip_imported_messages(after),
             RoomFact::DetailsChanged => room.send_details(),
             RoomFact::Renamed { user, before, nick } => room.rename_subscriber(user, before, nick),
@@ -165,6 +169,8 @@ impl RoomListener for RoomMucSub {
             room.record_confirmed(&user, id);
         } else if DeclineSubscription::is_in(stanza) {
             room.unsubscribe([user], ChangeNotice::None);
+        } else if let Some(dormant) = ResumeSubscription::from_stanza(stanza) {
+            room.resume_imported_subscription(&user, &dormant);
         } else if SubscriberCheck::is_in(stanza) {
             room.emit(RoomFact::AccountChanged(&user));
             room.recheck_subscriber(user, stanza);

@@ -4,13 +4,13 @@ use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::SubscriberRecord;
 use stentor_engine::{LogId, StoredRecord};
-use stentor_entity_core::protocol::subscriptions::SubscriptionGap;
+use stentor_entity_core::protocol::subscriptions::{ResumeSubscription, SubscriptionGap};
 use stentor_entity_core::room_model::SUBSCRIBER_PREFIX;
 use stentor_entity_core::stanza::mucsub;
 use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{ImportResult, invalid_address};
 use stentor_transfer::TransferRecord;
-use stentor_xmpp::Jid;
+use stentor_xmpp::{BareJid, Jid};
 
 /// The transfer records for a record of the room. `None` if it is a subscriber's, and cannot be read.
 pub(super) fn export(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
@@ -37,6 +37,15 @@ impl RoomMucSubView<'_> {
         let nodes = mucsub::nodes_by_name(nodes.iter().map(String::as_str));
         self.store_subscriber(&user, address.resource().to_owned(), nodes);
         Ok(())
+    }
+
+    /// Subscribes an imported subscriber whose account has come only now, unless the room has changed so that it cannot.
+    pub(super) fn resume_imported_subscription(&mut self, user: &BareJid, dormant: &ResumeSubscription) {
+        let is_due =
+            self.is_imported() && self.lifecycle().exists() && self.members().subscriber(user).is_none();
+        if is_due && self.import_subscriber(user.as_str(), &dormant.nick, &dormant.nodes).is_ok() {
+            self.send_subscription(user, None, ChangeNotice::None);
+        }
     }
 
     /// Makes the messages after `after` a gap in each subscription, because the old server has delivered them. That is

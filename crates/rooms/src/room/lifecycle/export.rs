@@ -6,6 +6,7 @@ use crate::room::RoomListener;
 use crate::room::occupants::HATS_RECORD;
 use std::sync::LazyLock;
 use stentor_engine::StoredRecord;
+use stentor_entity_core::mutes::{MUTED_PREFIX, OMITTED_MUTES};
 use stentor_entity_core::room_model::collection::{AFFILIATIONS, ROOM, VOICES};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomConfig};
 use stentor_entity_core::state::stored;
@@ -27,6 +28,7 @@ pub static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         }),
         ExportStage::Omitted(ROOM, |record| match &*record.key {
             HATS_RECORD => Some("hats in rooms"),
+            key if key.starts_with(MUTED_PREFIX) => Some(OMITTED_MUTES),
             _ => omitted_script_data(record),
         }),
         ExportStage::Omitted(ROOM, |record| {

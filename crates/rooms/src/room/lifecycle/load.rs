@@ -5,7 +5,7 @@ use super::stage::{RoomLifecycle, RoomTombstone};
 use crate::room::messages::{LOAD_BATCH_SIZE, RoomHistory, RoomLogState};
 use crate::room::occupants::{HATS_RECORD, OccupantIdKey};
 use crate::room::readers::{CatchUpReads, RemoteReaders, UnreportedEntries};
-use crate::room::rights::VoiceTable;
+use crate::room::rights::{MuteTable, VoiceTable};
 use crate::room::{Room, RoomFact, RoomMemberTable, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -94,6 +94,7 @@ impl Room {
         self.relayed_messages.recover(&relayed_messages);
         self.members = RoomMemberTable::recover(&table, &room);
         self.voices = VoiceTable::recover(&voice_table);
+        self.mutes = MuteTable::recover(&room);
         self.delivery.recover_history(&seen);
         for row in open.iter() {
             self.load_unsettled(row);
@@ -239,6 +240,7 @@ impl Room {
 
     /// Ends the room, and deletes everything but its undelivered reliable messages. There must be no occupants left.
     pub(crate) fn shut_down(&mut self, now: Now, effects: &mut Effects) {
+        self.emit_fact(now, RoomFact::Ending, effects);
         self.erase(now, effects);
         self.enter_final_state(now, RoomLifecycle::Vacant, effects);
     }
@@ -263,6 +265,7 @@ impl Room {
     ) {
         let alternate = alternate.map(|alternate| alternate.as_str().to_owned());
         let owners = self.members.list(RoomAffiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
+        self.emit_fact(now, RoomFact::Ending, effects);
         self.erase(now, effects);
         let tombstone = RoomTombstone { v: 1, at: now.unix, alternate, reason, owners, actor };
         put("destroyed", &tombstone, effects);
@@ -295,6 +298,7 @@ impl Room {
         self.reset_listeners();
         self.hats = LazyBox::default();
         self.voices = VoiceTable::default();
+        self.mutes = LazyBox::default();
         self.notify_erased(now, &people, effects);
     }
 

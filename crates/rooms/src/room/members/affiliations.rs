@@ -87,6 +87,6 @@ impl RoomMemberTable {
         if after <= before || self.counts.affiliated - before + after <= AFFILIATIONS_MAX {
             return Ok(());
         }
-        Err(limit::full("members and bans of a room", AFFILIATIONS_MAX))
+        Err(limit::quota("members and bans of a room", AFFILIATIONS_MAX))
     }
 }

@@ -47,6 +47,7 @@ impl Room {
     /// Starts the admin command in a request.
     pub(crate) fn handle_admin_command(
         &mut self,
+        now: Now,
         request_id: RequestId,
         request: Stanza,
         effects: &mut Effects,
@@ -56,10 +57,9 @@ impl Room {
             return;
         }
         let command = AdminCommand::from_stanza(&request);
-        if let Some(AdminCommand::OccupantId(user)) = &command
-            && let Ok(user) = BareJid::parse(user)
+        if let Some(payload) =
+            command.as_ref().and_then(|command| self.execute_at_once(now, command, effects))
         {
-            let payload = response_payload(&self.occupant_id_key.occupant_id(&user).to_string());
             effects.reply(request_id, CommandReply::Response(request.result_reply(Some(&payload))));
             return;
         }
@@ -79,6 +79,30 @@ impl Room {
             queries,
             effects,
         );
+    }
+
+    /// Executes a command that needs no store query, and returns its response.
+    fn execute_at_once(
+        &mut self,
+        now: Now,
+        command: &AdminCommand,
+        effects: &mut Effects,
+    ) -> Option<Element> {
+        match command {
+            AdminCommand::OccupantId(user) => {
+                let user = BareJid::parse(user).ok()?;
+                Some(response_payload(&self.occupant_id_key.occupant_id(&user).to_string()))
+            }
+            AdminCommand::Mute { person, mute: Some(mute) } => {
+                let is_muted = self.mute(now, &BareJid::parse(person).ok()?, mute.clone(), effects);
+                Some(response_payload(&is_muted))
+            }
+            AdminCommand::Mute { person, mute: None } => {
+                self.unmute(now, &BareJid::parse(person).ok()?, effects);
+                Some(response_payload(&true))
+            }
+            _ => None,
+        }
     }
 
     /// Messages that are not archived cannot be found by their author. They only matter at the end of the log, which
@@ -212,6 +236,9 @@ impl Room {
                 let stamp = stentor_entity_core::stanza::xep_0203_delay::timestamp(now.unix);
                 self.replace_with_tombstone(now, id, entry, &anonymous_moderation(&stamp), effects);
             }
+        }
+        if self.subject.as_ref().is_some_and(|subject| subject.at >= command.since) {
+            self.erase_subject_by(user, effects);
         }
         self.emit_fact(now, RoomFact::Banned(user), effects);
         for client in self.clients_of(user) {

@@ -2,34 +2,12 @@
 //! message has the room in its author's place, and only its occupant id (XEP-0421) identifies the person.
 
 use crate::room::Room;
+use crate::room::occupants::stamp;
+use stentor_engine::Effects;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
-use stentor_xmpp::{BareJid, Stanza, ns};
-
-pub(super) fn occupant_id(message: &Stanza) -> Option<String> {
-    message.child("occupant-id", ns::OCCUPANT_ID)?.attribute("id").map(Into::into)
-}
-
-/// The address of a message's author. `None` if the message was imported without one, or if the entry is no message.
-pub(super) fn known_author(message: &LogEntry) -> Option<&BareJid> {
-    let EntryDirection::Groupchat(author) = &message.direction else { return None };
-    let is_room = message.stanza.from().is_some_and(|from| from.bare() == author.as_str());
-    if is_room && message.alias.is_some() { None } else { Some(author) }
-}
-
-/// True if the entry `other` is a message by the author of `message`. Without occupant ids, the nickname decides
-/// between messages of unknown authors.
-pub(super) fn has_same_author(message: &LogEntry, other: &LogEntry) -> bool {
-    if !matches!(other.direction, EntryDirection::Groupchat(_)) {
-        return false;
-    }
-    if let Some((author, other_author)) = known_author(message).zip(known_author(other)) {
-        return author == other_author;
-    }
-    match occupant_id(&message.stanza).zip(occupant_id(&other.stanza)) {
-        Some((id, other_id)) => id == other_id,
-        None => message.direction == other.direction && message.stanza.from() == other.stanza.from(),
-    }
-}
+use stentor_entity_core::room_model::versions::{known_author, occupant_id};
+use stentor_entity_core::transfer::stanza_text;
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 impl Room {
     /// True if the entry is a message of this person.
@@ -40,6 +18,21 @@ impl Room {
         match known_author(entry) {
             Some(author) => author == user,
             None => self.has_occupant_id_of(user, &entry.stanza),
+        }
+    }
+
+    /// Gives an imported subject the occupant id of a person, if it was set under a nickname that is known to be theirs.
+    /// The old servers store only that nickname, and an erasure goes by the id.
+    pub(crate) fn attribute_subject(&mut self, user: &BareJid, nick: &str, effects: &mut Effects) {
+        if self.imported.is_none() {
+            return;
+        }
+        let Some(subject) = &mut self.subject else { return };
+        let Ok(mut message) = Stanza::parse(&subject.stanza) else { return };
+        if occupant_id(&message).is_none() && message.from().and_then(Jid::resource) == Some(nick) {
+            stamp(&mut message, &self.occupant_id_key.occupant_id(user));
+            subject.stanza = stanza_text(&message);
+            self.put_subject(effects);
         }
     }
 

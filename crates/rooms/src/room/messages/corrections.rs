@@ -1,16 +1,11 @@
-//! Finds the other versions of a message in a room's log: the original and its corrections (XEP-0308 4). They are
-//! retracted together, and after a moderator's retraction the room accepts no further one.
+//! Refuses the corrections (XEP-0308) of a message that a moderator has retracted.
 
-use super::authors::{has_same_author, known_author, occupant_id};
 use crate::room::Room;
-use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{LogId, QueryResult, StoreQuery};
-use stentor_entity_core::delivery::entry::{LogEntry, contact};
+use std::collections::BTreeMap;
+use stentor_engine::LogId;
+use stentor_entity_core::room_model::versions::{occupant_id, replaced_id};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
-const NS: &str = "urn:xmpp:message-correct:0";
-/// Messages that are searched on each side. Clients correct only their last ones.
-const SEARCH_WINDOW: u32 = 200;
 /// Moderated messages that a room remembers.
 const MODERATED_MAX: usize = 200;
 /// The limit for the id that a client has given a remembered message.
@@ -57,56 +52,4 @@ impl Room {
         };
         Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text))
     }
-}
-
-/// The id of the message that this one corrects.
-fn replaced_id(stanza: &Stanza) -> Option<String> {
-    stanza.child("replace", NS)?.attribute("id").map(Into::into)
-}
-
-/// The queries for the later messages, and for the earlier ones if this is a correction. Only archived messages can
-/// be found by their author.
-pub(super) fn queries(id: LogId, message: &LogEntry) -> impl Iterator<Item = StoreQuery> {
-    let contact = match known_author(message) {
-        Some(author) if message.is_archived => Some(contact(&author.to_jid())),
-        _ => None,
-    };
-    let earlier = replaced_id(&message.stanza).map(|_| (LogId(0), id, true));
-    [(id, LogId::END, false)].into_iter().chain(earlier).map(move |(after, before, is_backward)| {
-        StoreQuery::LogBetween { contact: contact.clone(), after, before, is_backward, limit: SEARCH_WINDOW }
-    })
-}
-
-/// The other versions, in the results of [`queries`]. Some clients name the last correction instead of the original,
-/// and some use an id again for a new message.
-pub(super) fn versions(message: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, LogEntry)> {
-    let of_author = |side| {
-        let query_result = if let Some(QueryResult::Log(query_result)) = results.get(side) {
-            &query_result[..]
-        } else {
-            &[]
-        };
-        let entries = query_result.iter().filter_map(|row| Some((row.id, LogEntry::from_row(row).ok()?)));
-        entries.filter(|(_, entry)| has_same_author(message, entry))
-    };
-    let ids = |entry: &LogEntry| [entry.stanza.id().map(String::from), replaced_id(&entry.stanza)];
-    let mut names: BTreeSet<String> = ids(message).into_iter().flatten().collect();
-    let mut found = Vec::new();
-    for side in [1, 0] {
-        for (id, entry) in of_author(side) {
-            let ids = ids(&entry);
-            let is_original = ids[1].is_none();
-            let is_earlier = side == 1;
-            if ids.iter().flatten().any(|id| names.contains(id)) {
-                if is_earlier || !is_original {
-                    found.push((id, entry));
-                }
-                if is_original {
-                    break;
-                }
-                names.extend(ids.into_iter().flatten());
-            }
-        }
-    }
-    found
 }

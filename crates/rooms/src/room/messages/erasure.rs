@@ -46,6 +46,9 @@ impl Room {
             let retracted = entry.stanza.child("retracted", ns::RETRACT);
             let is_moderator = retracted.as_ref().and_then(moderator_id) == Some(&occupant_id);
             if self.is_author(user, &entry) {
+                if let Some(nick) = entry.stanza.from().and_then(Jid::resource) {
+                    self.attribute_subject(user, nick, effects);
+                }
                 self.anonymize_message(now, row.id, entry, &anonymous, effects);
             } else if is_moderator {
                 if let Some(nick) = retracted.as_ref().and_then(moderator_nick) {
@@ -85,11 +88,10 @@ impl Room {
     }
 
     /// Removes the subject if the person has set it. A subject outlives its message in the log.
-    fn erase_subject_by(&mut self, user: &BareJid, effects: &mut Effects) {
+    pub(super) fn erase_subject_by(&mut self, user: &BareJid, effects: &mut Effects) {
         let message = self.subject.as_ref().and_then(|subject| Stanza::parse(&subject.stanza).ok());
         if message.is_some_and(|message| self.has_occupant_id_of(user, &message)) {
-            self.subject = None;
-            self.put_subject(effects);
+            self.remove_subject(effects);
         }
     }
 }

@@ -25,11 +25,11 @@ impl Room {
     pub(crate) fn handle_message(
         &mut self,
         now: Now,
-        stanza: Stanza,
+        mut stanza: Stanza,
         effects: &mut Effects,
     ) -> ForwardOutcome {
-        if RoomUserRemoval::is_in(&stanza) {
-            self.on_account_removed(now, &stanza, effects);
+        if let Some(removal) = RoomUserRemoval::from_stanza(&stanza) {
+            self.on_account_removed(now, &stanza, &removal, effects);
             return ForwardOutcome::Accepted;
         }
         let waiting = self.parked.len();
@@ -44,6 +44,9 @@ impl Room {
             || self.handle_receipt(&stanza, effects)
         {
             return ForwardOutcome::Accepted;
+        }
+        if let Err(error) = self.filter_muted(&mut stanza) {
+            return ForwardOutcome::Rejected(error);
         }
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {
             (MessageType::Error, _) => {
@@ -101,7 +104,7 @@ impl Room {
         } else {
             OccupantRole::Participant
         };
-        if speaker.role < min_role {
+        if self.sending_role(&speaker) < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
         self.check_correction(&speaker.user, &stanza)?;
@@ -167,7 +170,7 @@ impl Room {
             PrivateMessagePolicy::Moderators => OccupantRole::Moderator,
             PrivateMessagePolicy::None => return Err(StanzaCondition::Forbidden.into()),
         };
-        if speaker.role < min_role {
+        if self.sending_role(&speaker) < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
         let is_storable = xep_0334_hints::is_storable(&stanza);

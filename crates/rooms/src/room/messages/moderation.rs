@@ -3,8 +3,6 @@
 //! later no longer see the message. The retraction is itself a message in the log, so clients that were offline are
 //! notified too. The room also understands and sends the elements of XEP-0425 version 0.2.1.
 
-use super::authors::occupant_id;
-use super::corrections;
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact, RoomQuery};
 use stentor_engine::{CommandReply, Effects, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite};
@@ -14,6 +12,7 @@ use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::occupant_session::without_signals;
 use stentor_entity_core::protocol::rooms::{PredecessorRemoval, PreviousMessageId};
+use stentor_entity_core::room_model::versions::{occupant_id, other_versions, version_queries};
 use stentor_entity_core::room_model::{OccupantRole, has_content, is_subject};
 use stentor_entity_core::stanza::message_kind::{MessageKind, MessageRelation};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
@@ -248,14 +247,14 @@ impl Room {
         });
         let versions = match (&message, query_result) {
             (Some(message), [_]) => {
-                let queries = [query(id)].into_iter().chain(corrections::queries(id, message));
+                let queries = [query(id)].into_iter().chain(version_queries(id, message));
                 let is_moderation = matches!(actor, RetractionActor::Moderator(..));
                 let moderated_author = occupant_id(&message.stanza).filter(|_| is_moderation);
                 let retraction = PendingRetraction { moderated_author, ..PendingRetraction::new(id, actor) };
                 self.query_for_retraction(queries.collect(), retraction, effects);
                 return;
             }
-            (Some(message), [_, around @ ..]) => corrections::versions(message, around),
+            (Some(message), [_, around @ ..]) => other_versions(message, around),
             _ => Vec::new(),
         };
         match actor {
@@ -371,6 +370,14 @@ impl Room {
         effects.write(StoreWrite::Amend { id, value: Some(value) });
     }
 
+    /// Removes the subject. Apps keep showing it after a retraction of its message, so they get an empty one (XEP-0045 8.1).
+    pub(super) fn remove_subject(&mut self, effects: &mut Effects) {
+        self.subject = None;
+        self.put_subject(effects);
+        let empty = self.subject_message();
+        self.send_to_all(&empty, effects);
+    }
+
     /// Removes a message from everything but the log, in which the caller replaces it.
     pub(super) fn withdraw_message(
         &mut self,
@@ -384,8 +391,7 @@ impl Room {
         if is_subject(&message.stanza)
             && self.subject.as_ref().is_some_and(|subject| subject.at == message.at)
         {
-            self.subject = None;
-            self.put_subject(effects);
+            self.remove_subject(effects);
         }
         for room_query in self.queries.iter_mut() {
             if let RoomQuery::Retraction(other) = room_query {

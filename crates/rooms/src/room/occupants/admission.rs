@@ -60,6 +60,8 @@ impl Room {
             self.check_can_enter(join, self.members.effective(join.user))?;
         } else {
             self.check_can_create(now, join.user)?;
+            // Others would see the new room's address.
+            self.check_not_muted(join.stanza)?;
         }
         self.check_nick(join.user, join.address)
     }

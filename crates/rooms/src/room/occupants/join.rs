@@ -9,6 +9,7 @@ use super::xep_0421_occupant_ids::stamp;
 use crate::room::Room;
 use crate::room::lifecycle::RoomCreator;
 use stentor_engine::{Effects, Now};
+use stentor_entity_core::mutes::strip_presence;
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::protocol::{InternalElement, is_internal};
@@ -91,6 +92,7 @@ impl Room {
             (_, Some(_)) if self.park_presence(from, &address, stanza, effects) => {}
             // 7.1: a client that asks to enter first gets the list of occupants.
             (None, Some(join)) => {
+                let address = self.permitted_address(stanza, &from.to_bare(), address);
                 let address = self.free_address(from, &address);
                 let list = OccupantListTransfer::new(from, &address, AfterListAction::Enter(stanza.clone()));
                 let enter = |room: &mut Self, effects: &mut Effects| room.begin_list(now, list, effects);
@@ -106,6 +108,9 @@ impl Room {
                 }
             }
             (Some(current), join) => {
+                // An app that has lost its state asks for its usual nickname, which a mute may have replaced.
+                let keeps_address = join.is_some() && self.check_not_muted(stanza).is_err();
+                let address = if keeps_address { current.clone() } else { address };
                 if current == address {
                     self.update_presence(from, &address, stanza, effects);
                 } else if !self.change_nick(now, from, &address, stanza, effects) {
@@ -235,11 +240,13 @@ impl Room {
         self.accept_invitation(now, &user, effects);
         let role = self.role_of(from, address);
         let is_visible = self.should_be_visible(role, false);
-        let client = OccupantClient::new(
-            from.clone(),
-            OccupantSession::from_presence(stanza, self.last_message),
-            &sanitize(stanza),
-        );
+        let mut presence = sanitize(stanza);
+        // The mute may have begun while the client got the list of occupants.
+        if self.mutes.contains(&user) {
+            strip_presence(&mut presence);
+        }
+        let session = OccupantSession::from_presence(stanza, self.last_message);
+        let client = OccupantClient::new(from.clone(), session, &presence);
         self.occupants.put(
             address,
             (role, is_visible),
@@ -251,7 +258,9 @@ impl Room {
         let codes =
             self_presence_codes(stanza, address, &[(100, self.config.is_non_anonymous), (201, is_new)]);
         let history = self.select_history(now, from, stanza);
+        let reason = self.mute_reason(&user);
         let details = PresenceDetails {
+            reason: reason.as_deref(),
             own_codes: &codes,
             id: stanza.id(),
             joining_client: Some(from),

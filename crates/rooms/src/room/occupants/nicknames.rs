@@ -84,7 +84,8 @@ impl Room {
     ) -> bool {
         let user = &from.to_bare();
         let request = AccessRequest { user, nick: address.resource(), kind: AccessKind::Other, stanza };
-        match self.check_nick(user, address).and_then(|()| self.authorize(now, request, effects)) {
+        let allowed = self.check_not_muted(stanza).and_then(|()| self.check_nick(user, address));
+        match allowed.and_then(|()| self.authorize(now, request, effects)) {
             Ok(Some(_)) => {}
             Ok(None) => return false,
             Err(error) => {

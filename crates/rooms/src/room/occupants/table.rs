@@ -292,6 +292,23 @@ impl OccupantTable {
         }
     }
 
+    /// Changes the presence of all clients of an occupant.
+    pub(crate) fn change_presence(&mut self, nick: &str, change: fn(&mut Stanza), effects: &mut Effects) {
+        let Some(occupant) = self.get(nick).cloned() else { return };
+        for client in occupant.clients {
+            let mut presence = client.presence();
+            change(&mut presence);
+            let client = OccupantClient::new(client.jid, client.session, &presence);
+            self.put(
+                &occupant.address,
+                (occupant.role, occupant.is_visible),
+                client,
+                occupant.id.clone(),
+                effects,
+            );
+        }
+    }
+
     /// The occupant with this nickname.
     pub(crate) fn get(&self, nick: &str) -> Option<&Occupant> {
         [&self.visible, &self.hidden]

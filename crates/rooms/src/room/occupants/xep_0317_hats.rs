@@ -157,7 +157,7 @@ impl RoomHats {
                     return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
                 }
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
-                    return Err(limit::full("hats in a room", HATS_MAX));
+                    return Err(limit::quota("hats in a room", HATS_MAX));
                 }
                 let hat = Hat { title: title.to_owned(), hue: hue.map(ToOwned::to_owned) };
                 self.hats.insert(uri.to_owned(), hat);
@@ -170,11 +170,11 @@ impl RoomHats {
             "assign" => {
                 let user = user()?;
                 if !self.worn.contains_key(&user) && self.worn.len() >= USERS_MAX {
-                    return Err(limit::full("people with hats", USERS_MAX));
+                    return Err(limit::quota("people with hats", USERS_MAX));
                 }
                 let worn = self.worn.entry(user.clone()).or_default();
                 if !worn.contains(uri) && worn.len() >= PER_USER_MAX {
-                    return Err(limit::full("hats of a person", PER_USER_MAX));
+                    return Err(limit::quota("hats of a person", PER_USER_MAX));
                 }
                 worn.insert(uri.to_owned());
                 Ok(BTreeSet::from([user]))

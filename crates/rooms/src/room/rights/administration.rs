@@ -223,6 +223,7 @@ impl Room {
                 let target = self.participant_by_nick(nick).ok_or(StanzaCondition::ItemNotFound)?;
                 let affiliation = self.members.effective(&target.user);
                 check_role_change(actor, OccupantPrivileges { affiliation, role: target.role }, role)?;
+                self.check_role_of_muted(&target.user, role)?;
                 // 5.1: a role lasts for one visit, and only the decision about voice is stored.
                 if role == OccupantRole::Moderator
                     && target.role != role
@@ -337,7 +338,7 @@ impl Room {
         Ok(())
     }
 
-    /// Gives an occupant another role.
+    /// Gives an occupant another role, as far as a mute allows it.
     pub(crate) fn set_role(
         &mut self,
         nick: &str,
@@ -346,6 +347,7 @@ impl Room {
         effects: &mut Effects,
     ) {
         let Some(before) = self.occupants.get(nick).cloned() else { return };
+        let role = self.limit_role(&before.bare_jid(), role);
         let is_visible = self.should_be_visible(role, before.is_visible);
         self.occupants.change(nick, role, is_visible, effects);
         if !is_visible {

@@ -3,10 +3,10 @@
 use super::{NoticeStyle, RoomActor};
 use crate::room::{Room, RoomFact};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatChange, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::RoomBanNotice;
-use stentor_entity_core::protocol::rooms::RoomMembershipNotice;
+use stentor_entity_core::protocol::rooms::{RoomMembershipNotice, RoomUserRemoval};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
@@ -45,7 +45,9 @@ impl Room {
             let notice = RoomBanNotice { person: user.to_string(), is_banned };
             effects.call(notice.to_iq().with_from(self.jid.to_jid()));
         }
-        self.members.set_affiliation(user, AffiliationRecord { joined_after, ..to }, effects);
+        let is_set_here = self.imported.as_ref().is_some_and(|imported| imported.is_finished)
+            && self.hosts.level.allows(FormatChange::FormerUsers);
+        self.members.set_affiliation(user, AffiliationRecord { joined_after, is_set_here, ..to }, effects);
         if self.reports_silent_changes() && was_member != self.has_membership(user) {
             self.post_membership(now, user, effects);
         } else {
@@ -59,6 +61,10 @@ impl Room {
         self.members.affiliation(user).is_some_and(|record| record.affiliation >= RoomAffiliation::Member)
     }
 
+    fn has_imported_affiliation(&self, user: &BareJid) -> bool {
+        self.imported.is_some() && self.members.affiliation(user).is_some_and(|record| !record.is_set_here)
+    }
+
     /// True if this event sends no notices, so that accounts have to withdraw those that it outdates.
     fn reports_silent_changes(&self) -> bool {
         self.notice_style() == NoticeStyle::Silent
@@ -66,13 +72,17 @@ impl Room {
 
     /// True if something is stored about this person.
     pub(crate) fn has_data_about(&self, user: &BareJid) -> bool {
-        self.members.affiliation(user).is_some() || self.hats.has_hats(user) || self.voices.has_decision(user)
+        self.members.affiliation(user).is_some()
+            || self.hats.has_hats(user)
+            || self.voices.has_decision(user)
+            || self.mutes.contains(user)
     }
 
     /// The people about whom something is stored.
     pub(crate) fn people_with_data(&self) -> BTreeSet<BareJid> {
         let affiliated = self.members.affiliated().into_iter();
-        affiliated.chain(self.hats.wearers()).chain(self.voices.people().cloned()).collect()
+        let moderated = self.voices.people().chain(self.mutes.people()).cloned();
+        affiliated.chain(self.hats.wearers()).chain(moderated).collect()
     }
 
     /// Reports to these people's accounts that their data was erased with the room.
@@ -111,12 +121,26 @@ impl Room {
     }
 
     /// Forgets an account that was removed. Only an account of this server reports this, from its bare address.
-    pub(crate) fn on_account_removed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+    pub(crate) fn on_account_removed(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        removal: &RoomUserRemoval,
+        effects: &mut Effects,
+    ) {
         let is_account = |from: &&Jid| from.is_bare() && self.hosts.get(from.domain()).is_some();
         let Some(from) = stanza.from().filter(is_account) else { return };
         let user = from.to_bare();
-        self.remove_hats(&user, effects);
-        self.clear_voice(now, &user, effects);
+        if !removal.is_imported_only {
+            self.remove_hats(&user, effects);
+            self.clear_voice(now, &user, effects);
+            self.unmute(now, &user, effects);
+        } else if !self.has_imported_affiliation(&user) {
+            return;
+        }
+        if let Some(nick) = self.members.reserved_nick(&user).map(str::to_owned) {
+            self.attribute_subject(&user, &nick, effects);
+        }
         if self.members.affiliation(&user).is_some() {
             let actor = RoomActor { jid: from, nick: None };
             self.change_affiliation(

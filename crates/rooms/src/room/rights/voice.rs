@@ -89,7 +89,7 @@ impl VoiceTable {
         if self.has_decision(user) || self.decisions.len() < DECISIONS_MAX {
             return Ok(());
         }
-        Err(limit::full("users whose voice is remembered in a room", DECISIONS_MAX))
+        Err(limit::quota("users whose voice is remembered in a room", DECISIONS_MAX))
     }
 
     /// The room is no longer moderated. Everybody in it may speak.
@@ -103,6 +103,11 @@ impl VoiceTable {
 impl Room {
     /// The role with which a person enters (5.1.2).
     pub(crate) fn initial_role(&self, user: &BareJid) -> OccupantRole {
+        self.limit_role(user, self.role_without_mute(user))
+    }
+
+    /// The role that a person has by their affiliation and by the decision about their voice.
+    pub(super) fn role_without_mute(&self, user: &BareJid) -> OccupantRole {
         let default_role = self.members.effective(user).default_role(self.config.is_moderated);
         match self.voices.decisions.get(user) {
             Some(true) if default_role == OccupantRole::Visitor => OccupantRole::Participant,
@@ -280,7 +285,8 @@ impl Room {
             return true;
         }
         let is_due = |occupant: &&Occupant| {
-            occupant.role == OccupantRole::Visitor && !self.voices.is_revoked(&occupant.bare_jid())
+            let is_silenced = |user| self.voices.is_revoked(&user) || self.mutes.contains(&user);
+            occupant.role == OccupantRole::Visitor && !is_silenced(occupant.bare_jid())
         };
         let mut due = Vec::new();
         let mut stanzas = 0;

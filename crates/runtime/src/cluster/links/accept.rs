@@ -8,13 +8,12 @@ use crate::socket::MovableSocket;
 use bytes::BytesMut;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use stentor_cluster::limits::{CONNECT_TIMEOUT_MS, HELLO_BYTES_MAX};
 use stentor_cluster::wire::{HandshakeError, LinkHello, WireError};
+use stentor_inbound::{ConnectionLimiter, ConnectionLimits};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsStream;
 
@@ -59,15 +58,18 @@ impl LinkAcceptError {
 /// Accepts connections from members.
 pub(crate) struct LinkAcceptor {
     core: ClusterCell,
-    unknown_permits: Arc<Semaphore>,
-    /// Permits for connections from members' addresses. Connections from other addresses cannot use them up.
-    member_permits: Arc<Semaphore>,
+    unknown_handshakes: ConnectionLimiter,
+    /// The handshakes from members' addresses. Connections from other addresses cannot evict them.
+    member_handshakes: ConnectionLimiter,
 }
 
 impl LinkAcceptor {
     pub(crate) fn new(core: ClusterCell) -> Self {
-        let unknown_permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-        Self { core, unknown_permits, member_permits: Arc::new(Semaphore::new(MEMBER_HANDSHAKES_MAX)) }
+        Self {
+            core,
+            unknown_handshakes: ConnectionLimiter::default(),
+            member_handshakes: ConnectionLimiter::default(),
+        }
     }
 
     /// Accepts connections, as long as the thread runs.
@@ -90,8 +92,11 @@ impl LinkAcceptor {
 
     fn accept(&self, stream: TcpStream, from: SocketAddr) {
         let is_known = self.core.with(|core, _| core.is_member_at(from.ip()));
-        let permits = if is_known { &self.member_permits } else { &self.unknown_permits };
-        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
+        let (handshakes, total_max) = match is_known {
+            true => (&self.member_handshakes, MEMBER_HANDSHAKES_MAX),
+            false => (&self.unknown_handshakes, HANDSHAKES_MAX),
+        };
+        let Some(permit) = handshakes.admit(from.ip(), ConnectionLimits::total(total_max)) else {
             self.core.with(|core, now| core.record_refused_connection(now, from, &LinkAcceptError::TooMany));
             return;
         };
@@ -99,8 +104,11 @@ impl LinkAcceptor {
         self.core.spawn(async move {
             let time = Duration::from_millis(CONNECT_TIMEOUT_MS);
             let tls = core.with(|core, _| core.tls());
-            let result =
-                timeout(time, handshake(&core, tls, stream)).await.unwrap_or(Err(LinkAcceptError::Timeout));
+            let handshake = timeout(time, handshake(&core, tls, stream));
+            let result = match permit.eviction().clone().or_run(handshake).await {
+                Some(result) => result.unwrap_or(Err(LinkAcceptError::Timeout)),
+                None => Err(LinkAcceptError::TooMany),
+            };
             if let Err(error) = result {
                 core.with(|core, now| core.record_refused_connection(now, from, &error));
             }

@@ -6,7 +6,7 @@ use super::pipe::BufferedLinkStream;
 use super::tls::ca_removed_error;
 use super::{ClusterTls, LinkTarget};
 use crate::cluster::ClusterInput;
-use crate::cluster::clock::now_ms;
+use crate::cluster::clock::{now, now_ms};
 use crate::cluster::deadline_timer::DeadlineTimer;
 use crate::cluster::peers::ClusterLinks;
 use crate::socket::MovableSocket;
@@ -136,8 +136,9 @@ impl LinkDriver {
                     Poll::Ready(Err(ca_removed_error()))
                 }
                 Ok(Some(deadline)) => {
-                    let wait = deadline.saturating_sub(now_ms()).min(PEER_TIMEOUT_MS);
-                    deadline_timer.fire_within(Duration::from_millis(wait));
+                    // Not rounded, so that links with the same deadline share a wake-up.
+                    let wait = Duration::from_millis(deadline).saturating_sub(now());
+                    deadline_timer.fire_within(wait.min(Duration::from_millis(PEER_TIMEOUT_MS)));
                     let is_due =
                         woken.as_mut().poll(context).is_ready() || deadline_timer.poll(context).is_ready();
                     if is_due { Poll::Ready(Ok(true)) } else { Poll::Pending }

@@ -1,6 +1,7 @@
 //! A purge removes a spammer's stanzas, and nothing else.
 
 use super::{ALICE, BOB, ROOM, SPAMMER, configures, enters, returns, writes};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult};
 use stentor_scenarios::Scenario;
@@ -93,6 +94,48 @@ fn sleeping_client_gets_no_purged_spam_that_another_client_has() {
         let got = scenario.take(SLEEPING).concat();
         assert!(got.contains("text of before") && !got.contains("pills"), "{got}");
     }
+}
+
+#[test]
+fn purge_of_a_domain_removes_what_each_of_its_addresses_has_sent() {
+    let mut scenario = Scenario::federated(&[BOB]);
+    scenario.closes(BOB);
+    for from in ["a@spam.example", "b@spam.example", "spam.example", "a@sub.spam.example"] {
+        scenario.arrives(&format!("<presence from='{from}' to='bob@b.example' type='subscribe'/>"));
+        let body = format!("<body>text of {from}</body>");
+        scenario
+            .arrives(&format!("<message from='{from}/x' to='bob@b.example' type='chat'>{body}</message>"));
+    }
+    assert_eq!(purges(&mut scenario, BOB, "spam.example", 0, false), [3, 0, 3]);
+    let got = returns(&mut scenario, BOB);
+    assert!(got.contains("text of a@sub.spam.example") && got.contains("type='subscribe'"), "{got}");
+    assert!(!got.replace("sub.spam.example", "").contains("spam.example"), "{got}");
+}
+
+#[test]
+fn archive_covers_the_time_after_its_last_gap() {
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[BOB, SPAMMER]);
+    let since = |scenario: &Scenario| {
+        scenario.stored_record("spam@a.example", ("state", "coverage"))["since"].as_u64().unwrap()
+    };
+    writes(&mut scenario, SPAMMER, BOB, "first");
+    let first = since(&scenario);
+    scenario.advance_time(3_600);
+    let written = scenario.now.unix;
+    writes(&mut scenario, SPAMMER, BOB, "second");
+    assert_eq!(since(&scenario), first);
+
+    scenario.advance_time(3 * 86_400);
+    scenario.command("spam@a.example", EntityCommand::Expire);
+    assert!((written + 1..scenario.now.unix).contains(&since(&scenario)), "after the retention");
+
+    scenario.come_online(&["spam@a.example/y"]);
+    scenario.sends(
+        "spam@a.example/y",
+        &format!("<message to='{ROOM}/bob' type='chat'><body>hi</body></message>"),
+    );
+    assert!(since(&scenario) > scenario.now.unix, "after a private message through a room");
 }
 
 #[test]

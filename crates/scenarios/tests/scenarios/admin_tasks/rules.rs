@@ -93,6 +93,22 @@ fn banned_address_gets_errors() {
 }
 
 #[test]
+fn ban_of_a_domain_stops_its_addresses_unless_the_domain_is_served_here() {
+    let mut scenario = Scenario::federated(&[ALICE, BOB]);
+    sets(&mut scenario, HostRules::ALL, |rules| {
+        rules.banned = ["spam.example", "b.example"].map(String::from).into()
+    });
+    for (from, expected) in [("x@spam.example", false), ("spam.example", false), ("x@sub.spam.example", true)]
+    {
+        scenario
+            .arrives(&format!("<message from='{from}' to='{ALICE}' type='chat'><body>hi</body></message>"));
+        assert_eq!(!scenario.take(ALICE).is_empty(), expected, "{from}");
+    }
+    scenario.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>hi</body></message>"));
+    assert!(!scenario.take(ALICE).is_empty());
+}
+
+#[test]
 fn domain_removal_clears_its_rules() {
     let mut record = DomainRecord::new("c.example", "default", None);
     assert_eq!(CatalogChange::new(vec![record.clone()], None).rules(), []);

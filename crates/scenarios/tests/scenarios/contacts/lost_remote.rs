@@ -52,3 +52,23 @@ fn presence_is_stored_only_with_remote_contacts() {
         assert_eq!(records, usize::from(is_stored), "{contact}");
     }
 }
+
+/// Romeo has logged out while the server was down. His server says so only for his bare address.
+#[test]
+fn resumed_stream_learns_what_remote_contacts_did_during_a_restart() {
+    let mut scenario = online(&["romeo@there.example", "bob@a.example"]);
+    scenario.enables_sm(A, true);
+    scenario.reaches("there.example");
+    scenario.arrives("<presence from='romeo@there.example/phone' to='alice@a.example'/>");
+    scenario.restarts_as_planned();
+    scenario.sent_to_remote();
+    scenario.resumes(A, 0);
+    scenario.advance_time(5);
+    scenario.reaches("there.example");
+    let sent = scenario.sent_to_remote().concat();
+    assert_eq!(sent.matches("type='probe'").count(), 1, "{sent}");
+    scenario.clear();
+    scenario.arrives("<presence type='unavailable' from='romeo@there.example' to='alice@a.example/x'/>");
+    let got = scenario.take(A).concat();
+    assert!(got.contains("from='romeo@there.example/phone' type='unavailable'"), "{got}");
+}

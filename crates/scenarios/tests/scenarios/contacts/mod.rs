@@ -1,5 +1,6 @@
 //! Rosters, subscriptions, presence and blocking.
 
+mod blocked_spam;
 mod blocking;
 mod lost_remote;
 mod presence;

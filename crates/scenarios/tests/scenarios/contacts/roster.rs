@@ -220,6 +220,10 @@ fn restored_roster_does_not_repeat_a_lost_version() {
 
 #[test]
 fn items_are_limited() {
+    let refusal = |head| {
+        let error = error_with_text(head, "wait", "resource-constraint", "2 contacts");
+        error.replace("</error>", "<quota xmlns='urn:stentor:errors:0'/></error>")
+    };
     let mut scenario = Scenario::with_limits(UserLimits { roster_items_max: 2, ..UserLimits::default() });
     scenario.come_online(&[X, "c@b.example/x", "d@b.example/x", "e@b.example/x"]);
     // Subscription requests from others do not count towards the limit.
@@ -231,11 +235,11 @@ fn items_are_limited() {
     scenario.clear();
     set(&mut scenario, "<item jid='three@b.example'/>");
     let head = "<iq to='alice@a.example/x' type='error' id='s'>";
-    scenario.assert_received(X, &[&error_with_text(head, "wait", "resource-constraint", "2 contacts")]);
+    scenario.assert_received(X, &[&refusal(head)]);
     for kind in ["subscribe", "subscribed"] {
         scenario.sends(X, &format!("<presence to='three@b.example' type='{kind}' id='4'/>"));
         let head = "<presence to='alice@a.example/x' from='three@b.example' type='error' id='4'>";
-        scenario.assert_received(X, &[&error_with_text(head, "wait", "resource-constraint", "2 contacts")]);
+        scenario.assert_received(X, &[&refusal(head)]);
     }
     set(&mut scenario, "<item jid='one@b.example' name='1'/>");
     scenario.assert_received(

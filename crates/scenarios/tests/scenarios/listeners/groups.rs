@@ -1,5 +1,6 @@
 //! Groups: their members are on each other's rosters, and in their room.
 
+mod dormant_groups;
 mod everybody;
 mod identities;
 mod names;
@@ -196,6 +197,18 @@ fn leaving_removes_only_group_roster_data() {
     assert_eq!(roster(&mut scenario, ANNA), ["bert both B SALES", "carl both CHESS"]);
     assert_eq!(roster(&mut scenario, BERT), ["anna both"]);
     assert!(!stored(&scenario, "sales").head.exists && members(&scenario, "sales").is_empty());
+}
+
+#[test]
+fn group_causes_no_contact_event() {
+    use stentor_entity_core::webhooks::WebhookEventKind::{ContactAccepted, ContactEnded};
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    scenario.has_webhooks(&[stentor_scenarios::webhook("backend", &[ContactAccepted, ContactEnded])]);
+    sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    sets(&mut scenario, "sales", false, &[ANNA]);
+    sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    scenario.command(BERT, EntityCommand::RemoveAccount);
+    assert_eq!(scenario.receives("backend"), [""; 0]);
 }
 
 #[test]

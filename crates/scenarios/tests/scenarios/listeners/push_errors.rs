@@ -173,6 +173,27 @@ fn notification_is_not_retried_after_its_sender_is_blocked() {
 }
 
 #[test]
+fn notification_is_not_retried_after_its_chat_is_muted() {
+    let in_list = "<query xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='bob@b.example'>\
+        <mute>86400</mute></query>";
+    let by_bookmark = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
+        <item id='bob@b.example'><conference xmlns='urn:xmpp:bookmarks:1'><extensions>\
+        <notify xmlns='urn:xmpp:notification-settings:1'><never/></notify></extensions></conference></item>\
+        </publish></pubsub>";
+    let other_bookmark = by_bookmark.replace("never", "always");
+    for (request, expected) in [(in_list, 0), (by_bookmark, 0), (&other_bookmark, 1)] {
+        let mut scenario = new_scenario(true);
+        writes(&mut scenario, "noise");
+        responds_once(&mut scenario, PushVerdict::Later(0));
+        let laptop = "alice@a.example/laptop";
+        scenario.come_online(&[laptop]);
+        scenario.sends(laptop, &format!("<iq type='set' id='m'>{request}</iq>"));
+        let pushed: Vec<_> = (0..20).flat_map(|_| shown_after(&mut scenario, 10)).collect();
+        assert_eq!(pushed.len(), expected, "{request}: {pushed:?}");
+    }
+}
+
+#[test]
 fn chat_that_was_muted_after_its_message_stays_silent_after_a_crash() {
     for is_muted in [false, true] {
         let mut scenario = new_scenario(true);

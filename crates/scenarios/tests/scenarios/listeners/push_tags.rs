@@ -51,8 +51,13 @@ fn registers(scenario: &mut Scenario, token: &str) {
     registers_as(scenario, "phone", token);
 }
 
+/// The server's part of the resource of the installation with this id.
+fn suffix(id: &str) -> String {
+    format!("Suffix{id:->10}")
+}
+
 fn address(id: &str) -> String {
-    format!("{ALICE}/phone/suffix-{id}")
+    format!("{ALICE}/phone/{}", suffix(id))
 }
 
 /// The installation with this id logs in with the tag `phone`, and gets a token.
@@ -61,7 +66,7 @@ fn logs_in(scenario: &mut Scenario, id: &str) {
         id: id.to_owned(),
         software: None,
         device: None,
-        resource: Some(format!("suffix-{id}")),
+        resource: Some(suffix(id)),
         tag: Some("phone".to_owned()),
         used: None,
         forgets: false,
@@ -242,7 +247,7 @@ fn phones_that_are_registered_by_their_whole_resources_stay_apart() {
     let mut scenario = start();
     for id in ["a", "b"] {
         visits(&mut scenario, id);
-        registers_as(&mut scenario, &format!("phone/suffix-{id}"), id);
+        registers_as(&mut scenario, &format!("phone/{}", suffix(id)), id);
     }
     assert_eq!(notifications(&mut scenario, &[]), 2);
     removes(&mut scenario, "b");

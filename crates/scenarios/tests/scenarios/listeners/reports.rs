@@ -1,9 +1,9 @@
 //! XEP-0377: the operator learns which addresses users have blocked, and why. `b.example` has an XMPP address as its
 //! contact for abuse, and `a.example` has none.
 
-use stentor_engine::AbuseReason;
+use stentor_engine::{AbuseReason, EntityKey, FormatLevel};
 use stentor_entity_core::admin_tasks::reports;
-use stentor_scenarios::Scenario;
+use stentor_scenarios::{Scenario, bare, key};
 
 const JULIET: &str = "juliet@b.example/chamber";
 const ABUSE: &str = "abuse@b.example/desk";
@@ -146,5 +146,103 @@ fn nickname_report_reveals_author_only_to_room_host() {
             |about| reports::parse_reports(&scenario.read(host, &[reports::page_query(about, None, 9, 0)])).0;
         assert_eq!(about(None).len(), 1);
         assert_eq!(about(Some("mallory@a.example")).len(), usize::from(is_named), "{host}");
+    }
+}
+
+const CLUB: &str = "club@rooms.a.example";
+const JONAS: &str = "jonas@a.example/x";
+const EMMA: &str = "emma@a.example/x";
+const MAX: &str = "max@a.example/x";
+
+fn enter(scenario: &mut Scenario, client: &str, nick: &str) {
+    scenario.sends(
+        client,
+        &format!("<presence to='{CLUB}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
+}
+
+/// An anonymous room with Jonas, and with Emma as Em.
+fn club(mut scenario: Scenario) -> Scenario {
+    scenario.come_online(&[JONAS, EMMA, MAX]);
+    enter(&mut scenario, JONAS, "Jonas");
+    let open = "<query xmlns='http://jabber.org/protocol/muc#owner'><x xmlns='jabber:x:data' type='submit'/></query>";
+    scenario.sends(JONAS, &format!("<iq type='set' id='o' to='{CLUB}'>{open}</iq>"));
+    enter(&mut scenario, EMMA, "Em");
+    scenario
+}
+
+/// Sends Jonas a private message, and returns the element by which he names it.
+fn whisper(scenario: &mut Scenario, client: &str) -> String {
+    scenario.sends(client, &format!("<message to='{CLUB}/Jonas' type='chat'><body>psst</body></message>"));
+    let got = scenario.take(JONAS).concat();
+    format!("<stanza-id {}/>", got.rsplit_once("<stanza-id ").expect(&got).1.split_once("/>").unwrap().0)
+}
+
+/// Jonas reports a nickname. Returns the author that the report names, and the number of its copies.
+fn report_nickname(scenario: &mut Scenario, nick: &str, messages: &str) -> (String, usize) {
+    let report = format!("<report xmlns='urn:xmpp:reporting:1'>{messages}</report>");
+    scenario.sends(JONAS, &block(&report).replace("romeo@example.net", &format!("{CLUB}/{nick}")));
+    let (found, _) =
+        reports::parse_reports(&scenario.read("a.example", &[reports::page_query(None, None, 9, 0)]));
+    let report = found.into_iter().find(|report| report.reported.ends_with(nick)).expect("a report");
+    let copies =
+        reports::parse_copies(&scenario.read("a.example", &[reports::copies_query(&report.id())])[0]);
+    (report.author.unwrap_or_default(), copies.len())
+}
+
+#[test]
+fn report_of_a_private_message_names_its_author_and_nobody_else() {
+    for level in [FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
+        let mut scenario = Scenario::archiving();
+        scenario.hosts_mut().level = level;
+        let mut scenario = club(scenario);
+        let by_emma = whisper(&mut scenario, EMMA);
+        scenario.sends(EMMA, &format!("<presence to='{CLUB}/Other'/>"));
+        scenario.closes(EMMA);
+        enter(&mut scenario, MAX, "Em");
+        let by_max = whisper(&mut scenario, MAX);
+        let named = report_nickname(&mut scenario, "Em", &format!("{by_emma}{by_max}"));
+        assert_eq!(named, ("emma@a.example".to_owned(), 1), "{level}");
+        scenario.sends(MAX, &format!("<presence to='{CLUB}/Max'/>"));
+        assert_eq!(report_nickname(&mut scenario, "Max", &by_emma), (String::new(), 0), "{level}");
+    }
+}
+
+#[test]
+fn report_without_an_archived_message_names_the_only_private_author() {
+    for is_named in [true, false] {
+        let mut scenario = club(Scenario::online(&[]));
+        let message = whisper(&mut scenario, EMMA);
+        scenario.closes(EMMA);
+        scenario.advance_time(60);
+        let named = report_nickname(&mut scenario, "Em", if is_named { &message } else { "" });
+        assert_eq!(named, ("emma@a.example".to_owned(), 0), "{is_named}");
+    }
+}
+
+#[test]
+fn report_is_completed_after_a_crash_on_its_way_to_the_room() {
+    // The host and the room are lost after each number of steps, until the report is complete before that.
+    for steps in 0.. {
+        let mut scenario = club(Scenario::archiving().without_golden_files());
+        scenario.sends(EMMA, &format!("<message to='{CLUB}' type='groupchat'><body>insult</body></message>"));
+        let got = scenario.take(JONAS).concat();
+        let id = got.rsplit_once("<stanza-id ").expect(&got).1.split_once("/>").unwrap().0;
+        let report = format!("<report xmlns='urn:xmpp:reporting:1'><stanza-id {id}/></report>");
+        scenario.begins_race();
+        scenario.sends(JONAS, &block(&report).replace("romeo@example.net", &format!("{CLUB}/Em")));
+        let is_unfinished = (0..steps).all(|_| scenario.takes_step(0));
+        scenario.takes_over(&key("a.example"));
+        scenario.takes_over(&EntityKey::Room(bare(CLUB)));
+        scenario.ends_race();
+        scenario.crashes();
+        scenario.advance_time(60);
+        let (found, _) =
+            reports::parse_reports(&scenario.read("a.example", &[reports::page_query(None, None, 9, 0)]));
+        assert!(found.iter().all(|report| report.author.as_deref() == Some("emma@a.example")), "{steps}");
+        if !is_unfinished {
+            assert_eq!(found.len(), 1);
+            break;
+        }
     }
 }

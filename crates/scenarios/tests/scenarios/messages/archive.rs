@@ -445,3 +445,14 @@ fn found_message_is_still_delivered() {
     scenario.sends(ALICE, "<presence/>");
     assert!(scenario.take(ALICE).concat().contains("<body>needle"));
 }
+
+#[test]
+fn long_query_id_is_not_repeated_in_each_result() {
+    let mut scenario = conversation();
+    scenario.clear();
+    let id = "q".repeat(2_000);
+    scenario
+        .sends(ALICE, &format!("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2' queryid='{id}'/></iq>"));
+    let got = scenario.take(ALICE);
+    assert!(got.len() == 1 && got[0].contains("<not-acceptable "), "{got:?}");
+}

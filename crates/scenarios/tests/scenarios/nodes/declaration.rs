@@ -1,9 +1,10 @@
 //! A backend declares a node, and governs nodes that it does not own.
 
 use super::*;
-use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
 use stentor_entity_core::NodeCreators;
 use stentor_entity_core::node_model::NodeAffiliation::{self, Member, Owner, PublishOnly};
+use stentor_entity_core::node_model::records;
 use stentor_entity_core::protocol::declarations::UserCreatedPolicy;
 use stentor_entity_core::protocol::node_commands::{
     DeleteNode, DescribeNode, ListNodeItems, NodeDeclaration,
@@ -44,12 +45,40 @@ fn usual() -> NodeDeclaration {
     declaration(&[(HAMLET, Some(PublishOnly)), (FRANCISCO, Some(Member))], &[FRANCISCO])
 }
 
+fn page(before: Option<u64>, limit: usize) -> ListNodeItems {
+    ListNodeItems { before, limit, ..ListNodeItems::default() }
+}
+
 fn people(scenario: &mut Scenario) -> Vec<String> {
     let people = command(scenario, &DescribeNode { after: None, limit: 10 }).unwrap().people;
     people
         .iter()
         .map(|person| format!("{} {:?} {}", person.jid, person.affiliation, person.subscriptions.len()))
         .collect()
+}
+
+#[test]
+fn declared_tag_stands_for_its_subscriptions_from_before_the_upgrade() {
+    const TAG: &str = "francisco@b.example/valve";
+    const CLIENT: &str = "francisco@b.example/valve/FirstSession0001";
+    for is_removed in [false, true] {
+        let mut scenario = online_scenario();
+        scenario.hosts_mut().level = FormatLevel::PREVIOUS;
+        scenario.reconfigures();
+        let people = declaration(&[(HAMLET, Some(PublishOnly)), (FRANCISCO, Some(Member))], &[]);
+        command(&mut scenario, &people).unwrap();
+        scenario.come_online(&[CLIENT]);
+        subscribes_as(&mut scenario, CLIENT, CLIENT, &[]);
+        scenario.hosts_mut().level = FormatLevel::NEWEST;
+        scenario.reconfigures();
+        let mut change = NodeDeclaration::default();
+        let list = if is_removed { &mut change.removed_devices } else { &mut change.subscribers };
+        list.push(TAG.to_owned());
+        command(&mut scenario, &change).unwrap();
+        scenario.clear();
+        publishes(&mut scenario, HAMLET, "a", "a");
+        assert_eq!(received(&mut scenario, CLIENT).len(), usize::from(!is_removed));
+    }
 }
 
 #[test]
@@ -119,13 +148,13 @@ fn refused_declaration_changes_nothing() {
         ..with_horatio()
     };
     let mut too_many_people = with_horatio();
-    too_many_people.people.extend((0..5_000).map(|number| (format!("u{number}@a.example"), Some(Member))));
+    too_many_people.people.extend((0..105_000).map(|number| (format!("u{number}@a.example"), Some(Member))));
     let mut too_many_devices = with_horatio();
     too_many_devices.subscribers.extend((0..200).map(|number| format!("horatio@a.example/{number}")));
     for (declaration, words) in [
         (with_option("max_items", "many"), "must be a number"),
         (with_option("access_model", "presence"), "name an account of this server in `owners`"),
-        (too_many_people, "at most 5000 affiliations"),
+        (too_many_people, "at most 105000 affiliations"),
         (too_many_devices, "at most 200 subscriptions"),
     ] {
         let error = command(&mut scenario, &declaration).unwrap_err();
@@ -154,7 +183,7 @@ fn node_of_a_user_is_refused_kept_or_taken_over() {
     assert_rejected(&publishes(&mut scenario, HORATIO, "b", "b"), "forbidden", "");
     publishes(&mut scenario, HAMLET, "a", "a");
     assert!(!command(&mut scenario, &take_over).unwrap().is_created, "the repetition deletes nothing");
-    assert_eq!(command(&mut scenario, &ListNodeItems { before: None, limit: 9 }).unwrap().ids, ["a"]);
+    assert_eq!(command(&mut scenario, &page(None, 9)).unwrap().ids, ["a"]);
     let own = get(&mut scenario, HORATIO, "", "<affiliations/>").concat();
     assert!(own.ends_with("<affiliations/></pubsub></iq>"), "{own}");
 }
@@ -188,10 +217,39 @@ fn items_are_listed_in_pages_until_they_expire() {
         publishes(&mut scenario, HAMLET, id, id);
         scenario.advance_time(10);
     }
-    let first = command(&mut scenario, &ListNodeItems { before: None, limit: 2 }).unwrap();
+    let first = command(&mut scenario, &page(None, 2)).unwrap();
     assert_eq!(first.ids, ["c", "b"]);
-    let second = command(&mut scenario, &ListNodeItems { before: first.next, limit: 2 }).unwrap();
+    let second = command(&mut scenario, &page(first.next, 2)).unwrap();
     assert_eq!((second.ids, second.next), (vec!["a".to_owned()], None));
     scenario.advance_time(45);
-    assert_eq!(command(&mut scenario, &ListNodeItems { before: None, limit: 2 }).unwrap().ids, ["c"]);
+    assert_eq!(command(&mut scenario, &page(None, 2)).unwrap().ids, ["c"]);
+}
+
+#[test]
+fn affiliations_beyond_the_record_of_the_node_count_like_the_others() {
+    let mut scenario = online_scenario().without_golden_files();
+    let node = EntityKey::Node(bare(&format!("{NODE}@{SERVICE}")));
+    let mut crowd = declaration(&[], &[]);
+    crowd.people.extend((0..5_000).map(|number| (format!("u{number}@a.example"), Some(Member))));
+    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
+    scenario.reconfigures();
+    command(&mut scenario, &crowd).unwrap();
+    assert!(
+        command(&mut scenario, &usual()).unwrap_err().text.unwrap().contains("at most 5000 affiliations")
+    );
+
+    scenario.hosts_mut().level = FormatLevel::NEWEST;
+    scenario.reconfigures();
+    command(&mut scenario, &usual()).unwrap();
+    scenario.restarts();
+    scenario.come_online(&[HAMLET, FRANCISCO]);
+    publishes(&mut scenario, HAMLET, "a", "a");
+    assert_eq!(received(&mut scenario, FRANCISCO), ["a"]);
+    assert_eq!(people(&mut scenario)[0], "francisco@b.example Some(Member) 1");
+
+    command(&mut scenario, &declaration(&[(HAMLET, None)], &[])).unwrap();
+    scenario.reloads_entity(&node);
+    assert_rejected(&publishes(&mut scenario, HAMLET, "b", "b"), "forbidden", "");
+    command(&mut scenario, &DeleteNode {}).unwrap();
+    assert_eq!(scenario.records_of(&node, records::NODE), 0);
 }

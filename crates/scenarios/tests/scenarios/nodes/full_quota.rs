@@ -5,7 +5,7 @@ use stentor_entity_core::UserLimits;
 
 const DROP_NOTICE: &str = "so notices from the server";
 
-/// Francisco is offline, and has subscribed to a durable node with this address. The last of three items did not fit.
+/// Francisco is offline, and has subscribed to a durable node with this address. The first of three items was dropped.
 fn with_gap(subscriber: &str) -> Scenario {
     let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
     scenario.come_online(&[HAMLET, FRANCISCO, HORATIO]);
@@ -66,46 +66,4 @@ fn dropped_subscription_requests_are_reported_once() {
     set(&mut scenario, HORATIO, "", &format!("<subscribe node='{NODE}' jid='{HORATIO}'/>"));
     assert!(scenario.limits_reached.concat().contains("A notice for francisco@b.example was dropped"));
     assert_eq!(logs_in(&mut scenario).matches(DROP_NOTICE).count(), 1);
-}
-
-#[test]
-fn end_of_a_subscription_reports_the_gap() {
-    let mut scenario = with_gap("francisco@b.example");
-    assert!(!logs_in(&mut scenario).contains(DROP_NOTICE));
-    set(&mut scenario, HAMLET, "#owner", &require_approval());
-    let got = scenario.take(FRANCISCO).concat();
-    assert!(got.contains("subscription='none'") && got.contains("were skipped"), "{got}");
-}
-
-#[test]
-fn last_item_reports_the_gap() {
-    let mut scenario = with_gap("francisco@b.example");
-    logs_in(&mut scenario);
-    let got = subscribes(&mut scenario, FRANCISCO).concat();
-    assert!(got.contains(&entry("c")) && got.contains("were skipped"), "{got}");
-}
-
-/// The notification that reports the first gap fills his storage. Its confirmation arrives after the refusal of the next.
-#[test]
-fn late_confirmation_of_a_notice_hides_no_later_gap() {
-    let mut scenario = with_gap("francisco@b.example");
-    logs_in(&mut scenario);
-    scenario.closes(FRANCISCO);
-    scenario.sends(HORATIO, "<message to='francisco@b.example' id='1'><body>Hi</body></message>");
-    scenario.delayed = Some(Vec::new());
-    let item = format!("<publish node='{NODE}'><item id='d'>{}</item></publish>", entry("d"));
-    set(&mut scenario, HAMLET, "", &item);
-    for (node, request) in scenario.delayed.replace(Vec::new()).unwrap() {
-        scenario.dispatch(node, request);
-    }
-    let confirmations = scenario.delayed.take().unwrap();
-    publishes(&mut scenario, HAMLET, "e", "e");
-    for (node, confirmation) in confirmations {
-        scenario.dispatch(node, confirmation);
-    }
-    let stored = logs_in(&mut scenario);
-    assert!(stored.contains(&entry("d")) && !stored.contains(&entry("e")), "{stored}");
-    publishes(&mut scenario, HAMLET, "f", "f");
-    let got = scenario.take(FRANCISCO).concat();
-    assert!(got.contains("were skipped"), "{got}");
 }

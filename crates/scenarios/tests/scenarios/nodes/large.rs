@@ -107,10 +107,13 @@ fn relay_reports_gap_to_full_account() {
         publishes(&mut scenario, HAMLET, id, id);
     }
     scenario.dies(&relay());
-    scenario.come_online(&[FRANCISCO]);
-    let last = subscribes(&mut scenario, FRANCISCO).concat();
-    assert!(last.contains(&entry("c")) && last.contains("were skipped"), "{last}");
-    assert_gap_reported_once(&mut scenario);
+    scenario.connects(FRANCISCO);
+    scenario.sends(FRANCISCO, "<presence/>");
+    let got = scenario.take(FRANCISCO).concat();
+    assert_eq!(
+        ["<item id='a'", "<item id='b'", "<item id='c'", "Gap-Node"].map(|part| got.matches(part).count()),
+        [0, 1, 1, 1]
+    );
     assert!(scenario.limits_reached.concat().contains("queued for francisco@b.example"));
 }
 
@@ -259,8 +262,8 @@ fn full_backlog_drops_the_oldest_and_reports_the_gap() {
     scenario.unreachable = None;
     scenario.advance_time(5);
     let got = scenario.take(FRANCISCO);
-    assert!(got[0].contains("<item id='b'") && got[0].contains("were skipped"));
-    assert!(!got[1].contains("were skipped"));
+    assert!(got[0].contains("type='headline'") && got[0].contains("Gap-Node"), "{}", got[0]);
+    assert!(got[1].contains("<item id='b'") && !got[2].contains("Gap-Node"));
 }
 
 #[test]

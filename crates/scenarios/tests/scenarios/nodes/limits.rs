@@ -1,7 +1,8 @@
 //! When a limit of nodes is reached, the error or the notification names it.
 
 use super::*;
-use stentor_entity_core::UserLimits;
+use stentor_entity_core::webhooks::WebhookEventKind;
+use stentor_scenarios::webhook;
 
 #[test]
 fn refusal_names_its_limit() {
@@ -41,26 +42,11 @@ fn refusal_names_its_limit() {
     }
 }
 
-#[test]
-fn notification_after_gap_reports_it() {
-    let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
-    scenario.come_online(&[HAMLET, FRANCISCO]);
-    creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
-    subscribes(&mut scenario, FRANCISCO);
-    scenario.closes(FRANCISCO);
-    for id in ["a", "b", "c"] {
-        publishes(&mut scenario, HAMLET, id, id);
-    }
-    scenario.restarts();
-    scenario.come_online(&[HAMLET, FRANCISCO]);
-    scenario.sends(FRANCISCO, "<presence/>");
-    assert_gap_reported_once(&mut scenario);
-}
-
 /// More items were published than may wait for the subscriber's server, which is unreachable.
 fn with_remote_gap() -> Scenario {
     let mut scenario = Scenario::federated(&[HAMLET]);
     creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
+    scenario.has_webhooks(&[webhook("a", &[WebhookEventKind::NotificationGap])]);
     let subscribe =
         format!("<pubsub xmlns='{NS}'><subscribe node='{NODE}' jid='bob@there.example'/></pubsub>");
     scenario.arrives(&format!(
@@ -78,18 +64,21 @@ fn remote_subscriber_with_a_full_queue_is_notified_of_deletion() {
     set(&mut scenario, HAMLET, "#owner", &format!("<delete node='{NODE}'/>"));
     scenario.reaches("there.example");
     let batches = std::iter::repeat_with(|| scenario.sent_to_remote()).take_while(|batch| !batch.is_empty());
-    let deletion = batches.flatten().find(|stanza| stanza.contains("<delete ")).expect("the deletion");
-    assert!(deletion.contains("were skipped"), "{deletion}");
+    let sent = batches.flatten().collect::<String>();
+    assert!(sent.contains("<delete ") && !sent.contains("<item "), "{sent}");
 }
 
 #[test]
-fn remote_subscriber_is_notified_of_gap() {
+fn remote_subscriber_loses_the_oldest_and_is_notified_of_the_gap() {
     let mut scenario = with_remote_gap();
     scenario.reaches("there.example");
-    while !scenario.sent_to_remote().is_empty() {}
-    for (id, reports_gap) in [("x", true), ("y", false)] {
-        publishes(&mut scenario, HAMLET, id, id);
-        let got = scenario.sent_to_remote().concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were skipped")), (true, reports_gap), "{got}");
-    }
+    let batches = std::iter::repeat_with(|| scenario.sent_to_remote()).take_while(|batch| !batch.is_empty());
+    let sent = batches.flatten().collect::<String>();
+    assert_eq!([49, 50, 549].map(|id| sent.contains(&format!("<item id='{id}'"))), [false, true, true]);
+    assert_eq!((sent.matches("Gap-Node").count(), sent.contains("<body")), (1, false));
+    publishes(&mut scenario, HAMLET, "x", "x");
+    let got = scenario.sent_to_remote().concat();
+    assert!(got.contains(&entry("x")) && !got.contains("Gap-Node"), "{got}");
+    let [event] = scenario.receives("a").try_into().unwrap();
+    assert_eq!(event["data"]["subscriber"], "bob@there.example");
 }

@@ -4,11 +4,14 @@ mod access;
 mod access_changes;
 mod affiliations;
 mod declaration;
+mod device_names;
 mod devices;
 mod full_quota;
+mod gaps;
 mod large;
 mod limits;
 mod options;
+mod outcomes;
 mod pep_parity;
 mod removal;
 mod requests;
@@ -16,6 +19,7 @@ mod response_size;
 mod retention;
 mod services;
 mod sessions;
+mod temporary;
 mod waiting;
 mod without_direct_chats;
 
@@ -111,16 +115,6 @@ fn publishes(scenario: &mut Scenario, client: &str, id: &str, text: &str) -> Vec
     set(scenario, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
 }
 
-/// Publishes two items. The first notification must report the gap to Francisco. The second must not.
-fn assert_gap_reported_once(scenario: &mut Scenario) {
-    for (id, reports_gap) in [("d", true), ("e", false)] {
-        scenario.clear();
-        publishes(scenario, HAMLET, id, id);
-        let got = scenario.take(FRANCISCO).concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were skipped")), (true, reports_gap), "{got}");
-    }
-}
-
 /// The ids of the items of which the client was notified.
 fn received(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let item = |got: String| Some(got.split_once("<item id='")?.1.split_once('\'')?.0.to_owned());
@@ -134,6 +128,24 @@ fn entry(text: &str) -> String {
 fn subscribes(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let bare = stentor_scenarios::bare(client);
     set(scenario, client, "", &format!("<subscribe node='{NODE}' jid='{bare}'/>"))
+}
+
+/// The client subscribes this address with these options. Returns all stanzas that have arrived, as one text.
+fn subscribes_as(scenario: &mut Scenario, client: &str, jid: &str, options: &[(&str, &str)]) -> String {
+    let mut content = format!("<subscribe node='{NODE}' jid='{jid}'/>");
+    if !options.is_empty() {
+        content = format!("{content}<options>{}</options>", form("subscribe_options", options));
+    }
+    set(scenario, client, "", &content).concat()
+}
+
+/// The subscribed addresses, as Hamlet lists them at `home`.
+fn subscribers_at(scenario: &mut Scenario, home: &str) -> Vec<String> {
+    scenario.take(HAMLET);
+    let list =
+        requests_at(scenario, (HAMLET, home), "get", "#owner", &format!("<subscriptions node='{NODE}'/>"));
+    assert!(list.contains("type='result'"), "{list}");
+    list.split(" jid='").skip(1).map(|rest| rest.split_once('\'').unwrap().0.to_owned()).collect()
 }
 
 /// An empty result.

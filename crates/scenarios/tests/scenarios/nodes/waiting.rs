@@ -151,7 +151,7 @@ fn with_small_inbox(config: &[(&str, &str)]) -> Scenario {
 }
 
 #[test]
-fn notifications_keep_no_message_out_and_none_is_evicted() {
+fn notifications_and_messages_do_not_displace_each_other() {
     let mut scenario = with_small_inbox(&[]);
     for id in ["a", "b", "c"] {
         publishes(&mut scenario, HAMLET, id, id);
@@ -168,7 +168,7 @@ fn notifications_keep_no_message_out_and_none_is_evicted() {
     scenario.sends(FRANCISCO, "<presence/>");
     let got = scenario.take(FRANCISCO).concat();
     let found = ["id='a'", "id='b'", "id='c'", "m1", "m2", "m3"].map(|part| got.contains(part));
-    assert_eq!(found, [true, true, false, true, true, false], "{got}");
+    assert_eq!(found, [false, true, true, true, true, false], "{got}");
 }
 
 #[test]

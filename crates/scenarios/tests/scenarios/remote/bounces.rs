@@ -110,7 +110,9 @@ fn message_to_an_unused_address_is_acknowledged_after_its_error_is_stored() {
     scenario.brings(&mut stream, &message("nobody@a.example", "chat"));
     // The stream retransmits the message.
     for now in [0, 10_000] {
-        let Some(InboundDispatch::Deliver(to, delivery)) = stream.dispatch(now).pop() else { panic!() };
+        let Some(InboundDispatch::Deliver(to, delivery)) = stream.dispatch(now, |_, _| true).pop() else {
+            panic!()
+        };
         scenario.dispatch(to, EntityEvent::Command(RequestId(1), EntityCommand::Deliver(delivery)));
     }
     assert_eq!(scenario.take_replies(), []);

@@ -24,7 +24,7 @@ fn stream(scenario: &mut Scenario, stanzas: &[String]) -> InboundQueue {
 /// Dispatches the stanzas that are due at this time. `pattern` has one character per stanza: `+` if it arrives and
 /// gets a response, `-` if it is lost, and `?` if only its response is lost.
 fn round(scenario: &mut Scenario, inbound_queue: &mut InboundQueue, now: u64, pattern: &str) {
-    let all = inbound_queue.dispatch(now);
+    let all = inbound_queue.dispatch(now, |_, _| true);
     assert_eq!(all.len(), pattern.len(), "{all:?}");
     for (dispatch, pattern) in all.into_iter().zip(pattern.chars()).filter(|(_, pattern)| *pattern != '-') {
         let number = if let InboundDispatch::Deliver(_, delivery) = &dispatch { delivery.number } else { 0 };
@@ -101,9 +101,12 @@ fn ping_waits_for_stanzas_before_it() {
     let ping = "<iq id='p' type='get' from='there.example' to='a.example'><ping xmlns='urn:xmpp:ping'/></iq>";
     let mut incoming = stream(&mut scenario, &[chat(1), ping.into()]);
     round(&mut scenario, &mut incoming, 0, "?");
-    assert!(incoming.dispatch(1).is_empty());
+    assert!(incoming.dispatch(1, |_, _| true).is_empty());
     incoming.on_reply(1, 1, Some(&CommandReply::Done));
-    assert!(matches!(incoming.dispatch(1).as_slice(), [InboundDispatch::Relay(..)]) && incoming.is_empty());
+    assert!(
+        matches!(incoming.dispatch(1, |_, _| true).as_slice(), [InboundDispatch::Relay(..)])
+            && incoming.is_empty()
+    );
 }
 
 #[test]
@@ -112,7 +115,7 @@ fn overloaded_recipient_holds_up_only_messages() {
     for (stanza, is_given_up) in [(presence, true), (chat(1), false)] {
         let mut incoming = stream(&mut Scenario::federated(&[]), &[stanza]);
         for now in (0..20).map(|round| round * 500) {
-            incoming.dispatch(now);
+            incoming.dispatch(now, |_, _| true);
             incoming.on_reply(now, 1, Some(&CommandReply::Failed));
         }
         assert_eq!(incoming.is_empty(), is_given_up);

@@ -11,7 +11,7 @@ const ALICE: &str = "alice@a.example/x";
 /// Sends what is due, and passes on each reply that comes at once.
 fn pump(scenario: &mut Scenario, stream: &mut InboundQueue, now: u64) {
     loop {
-        let due = stream.dispatch(now);
+        let due = stream.dispatch(now, |_, _| true);
         if due.is_empty() {
             return;
         }
@@ -83,7 +83,7 @@ fn dependent_request_waits_while_a_chat_and_other_senders_pass() {
         scenario.brings(&mut stream, &xml);
     }
     let senders = |stream: &mut InboundQueue| -> Vec<String> {
-        let sent = stream.dispatch(0).into_iter().map(|dispatch| match dispatch {
+        let sent = stream.dispatch(0, |_, _| true).into_iter().map(|dispatch| match dispatch {
             InboundDispatch::Deliver(_, delivery) => delivery.stanza,
             InboundDispatch::Relay(_, stanza) => stanza,
         });
@@ -93,4 +93,45 @@ fn dependent_request_waits_while_a_chat_and_other_senders_pass() {
     assert_eq!(senders(&mut stream), ["Iq of romeo", "Iq of paris", "Message of romeo"]);
     stream.on_reply(0, 1, Some(&stentor_engine::CommandReply::Done));
     assert_eq!(senders(&mut stream), ["Iq of romeo"]);
+}
+
+fn groupchat(sender: &str, text: &str) -> String {
+    format!(
+        "<message from='{sender}@there.example/x' to='hall@rooms.a.example' type='groupchat' id='{text}'>\
+         <body>{text}</body></message>"
+    )
+}
+
+#[test]
+fn throttled_sender_gets_a_queue_and_then_errors_while_the_others_pass() {
+    let mut scenario = Scenario::federated(&[ALICE]);
+    let mut stream = scenario.stream();
+    let mut refused = Vec::new();
+    for number in 0..2_000 {
+        assert!(!stream.is_full(), "after {number} stanzas");
+        scenario.brings(&mut stream, &groupchat("troll", &number.to_string()));
+        for dispatch in stream.dispatch(0, |from, _| from.local() != Some("troll")) {
+            let InboundDispatch::Relay(_, error) = dispatch else { panic!("{dispatch:?}") };
+            assert!(error.is_temporary_error() && error.to().unwrap().local() == Some("troll"), "{error:?}");
+            refused.push(error.id().unwrap().parse::<usize>().unwrap());
+        }
+    }
+    assert_eq!(refused, Vec::from_iter(256..2_000));
+
+    let delivered = |dispatches: Vec<InboundDispatch>| -> Vec<String> {
+        let body = |dispatch| match dispatch {
+            InboundDispatch::Deliver(_, delivery) => delivery.stanza.child_text("body").unwrap(),
+            InboundDispatch::Relay(..) => panic!("{dispatch:?}"),
+        };
+        dispatches.into_iter().map(body).collect()
+    };
+    for xml in [groupchat("romeo", "in the room"), chat("romeo", "to Alice")] {
+        scenario.brings(&mut stream, &xml);
+    }
+    let others = delivered(stream.dispatch(0, |from, _| from.local() != Some("troll")));
+    assert_eq!(others, ["in the room", "to Alice"]);
+    assert_eq!(stream.handled(), 0, "the queued messages are not acknowledged");
+
+    let queued = delivered(stream.dispatch(stream.next_deadline().unwrap(), |_, _| true));
+    assert_eq!(queued, Vec::from_iter((0..256).map(|number| number.to_string())));
 }

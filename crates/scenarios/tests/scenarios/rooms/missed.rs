@@ -1,6 +1,6 @@
 //! Missed messages of a subscriber cause a webhook event, and are delivered at the next login.
 
-use super::declarations::{ALICE, CAROL, declaration, declares};
+use super::declarations::{ALICE, CAROL, declaration, declares, request};
 use super::subscribers::{between, logs_in, texts};
 use super::{A, C, R, says};
 use serde_json::Value;
@@ -9,6 +9,7 @@ use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{MuteChat, ReadChat, RefreshChats};
 use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, webhook};
+use stentor_xmpp::Stanza;
 
 /// Alice is online, and Carol is not. Both are members.
 fn chat(replays_read: bool) -> Scenario {
@@ -136,6 +137,73 @@ fn member_without_an_account_misses_messages() {
     let mut events = missed(&mut scenario);
     events.sort();
     assert_eq!(events, [format!("{CAROL} hi"), "dave@a.example hi".to_owned()]);
+}
+
+/// Alice sends the result of a match, and the backend destroys the room at once.
+fn match_ends(scenario: &mut Scenario) {
+    scenario.sends(A, &says("result"));
+    let destroy =
+        "<iq type='set' id='d'><query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query></iq>";
+    assert!(!request(scenario, R, Stanza::parse(destroy).unwrap()).is_error());
+}
+
+/// Carol's client has acknowledged an earlier message. Returns the number of its stanzas.
+fn carol_plays(scenario: &mut Scenario) -> u32 {
+    let mut count = 0;
+    logs_in(scenario, C);
+    scenario.sends(A, &says("earlier"));
+    acks_all(scenario, C, &mut count);
+    count
+}
+
+#[test]
+fn last_message_of_a_room_reaches_a_resumed_stream() {
+    for (seconds, events) in [(2, 0), (40, 1)] {
+        let mut scenario = chat(true);
+        let mut count = carol_plays(&mut scenario);
+        scenario.loses_connection(C);
+        match_ends(&mut scenario);
+        scenario.advance_time(seconds);
+        scenario.resumes(C, count);
+        let got = scenario.take(C);
+        assert_eq!(got.concat().matches("<body>result<").count(), 1, "{got:?}");
+        assert!(!got.concat().contains("<body>earlier<"), "{got:?}");
+        count += got.iter().filter(|xml| xml.starts_with("<message") || xml.starts_with("<presence")).count()
+            as u32;
+        scenario.acks(C, count);
+        assert_eq!(missed(&mut scenario).len(), events);
+    }
+}
+
+#[test]
+fn last_message_of_a_room_reaches_a_new_login_after_a_crash() {
+    let mut scenario = chat(true);
+    carol_plays(&mut scenario);
+    match_ends(&mut scenario);
+    scenario.crashes();
+    logs_in(&mut scenario, C);
+    assert!(texts(&mut scenario, C).ends_with("[result]"));
+}
+
+#[test]
+fn last_message_of_a_room_is_missed_unless_it_is_acknowledged() {
+    let mut scenario = chat(true);
+    match_ends(&mut scenario);
+    assert_eq!(missed(&mut scenario), [format!("{CAROL} result")]);
+    logs_in(&mut scenario, C);
+    assert_eq!(texts(&mut scenario, C), "");
+
+    for acknowledges in [true, false] {
+        let mut scenario = chat(true);
+        let mut count = carol_plays(&mut scenario);
+        match_ends(&mut scenario);
+        scenario.advance_time(3);
+        if acknowledges {
+            acks_all(&mut scenario, C, &mut count);
+        }
+        assert_eq!(missed(&mut scenario).len(), usize::from(!acknowledges));
+        assert_eq!(texts(&mut scenario, C), if acknowledges { "" } else { "[result]" });
+    }
 }
 
 fn writes_to_carol(scenario: &mut Scenario, text: &str) {

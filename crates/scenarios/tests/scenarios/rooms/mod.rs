@@ -21,6 +21,7 @@ mod leaving;
 mod limits;
 mod many_rooms;
 mod missed;
+mod mutes;
 mod nicknames;
 mod non_occupants;
 mod notices;

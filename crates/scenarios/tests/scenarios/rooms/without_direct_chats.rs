@@ -89,3 +89,20 @@ fn empty_query_passes_and_gets_one_response() {
         scenario.assert_received(A, &[]);
     }
 }
+
+#[test]
+fn response_passes_once_after_a_takeover() {
+    let mut scenario = Scenario::clustered(&[A, C]);
+    sets_direct_chats(&mut scenario, false);
+    let query = "<query xmlns='http://jabber.org/protocol/disco#info'";
+    scenario.sends(A, &format!("<iq to='{C}' type='get' id='1'>{query}/></iq>"));
+    scenario.moves(CAROL);
+    scenario.attaches(C);
+    scenario.gathered(CAROL);
+    scenario.clear();
+    let response = format!("<iq to='{A}' id='1' type='result'>{query}><feature var='first'/></query></iq>");
+    scenario.sends(C, &response);
+    scenario.assert_received(A, &["<iq …type='result'…var='first'…"]);
+    scenario.sends(C, &response);
+    scenario.assert_received(A, &[]);
+}

@@ -59,6 +59,23 @@ fn upload_slot_is_verified_by_its_key() {
     assert!(!another.contains(name), "each slot has a name of its own");
 }
 
+/// 5: a client can rely only on a purpose that the service announces.
+#[test]
+fn upload_purposes_are_not_announced_and_are_ignored() {
+    const PURPOSES: &str = "urn:xmpp:http:upload:purpose:0";
+    let mut scenario = Scenario::online(&[CAROL]);
+    let mut send = |payload: &str| send_request(&mut scenario, CAROL, "upload.memory.example", payload);
+    let info = send("<query xmlns='http://jabber.org/protocol/disco#info'/>");
+    assert!(info.contains("urn:xmpp:http:upload:0") && !info.contains(PURPOSES), "{info}");
+    for purpose in ["message", "profile", "ephemeral expire-before='2100-01-01T00:00:00Z'", "permanent"] {
+        let child = format!("><{purpose} xmlns='{PURPOSES}'/></request>");
+        let response = send(&request("a.jpg", "23").replace("/>", &child));
+        assert!(response.contains("<get url='https://memory.example/upload/"), "{purpose}: {response}");
+        let response = send(&request("a.jpg", "1001").replace("/>", &child));
+        assert!(response.contains("<max-file-size>1000</max-file-size>"), "{purpose}: {response}");
+    }
+}
+
 #[test]
 fn invalid_upload_request_is_refused() {
     let mut scenario = Scenario::online(&[CAROL, ALICE]);

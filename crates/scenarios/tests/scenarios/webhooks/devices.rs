@@ -3,7 +3,7 @@
 use stentor_engine::EntityCommand;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::webhooks::WebhookEventKind::{DeviceOffline, DeviceOnline};
-use stentor_scenarios::{Scenario, webhook};
+use stentor_scenarios::{Scenario, key, webhook};
 
 const VAN: &str = "van@a.example";
 const BOX: &str = "van@a.example/box";
@@ -133,6 +133,23 @@ fn restart_reports_only_the_devices_that_stay_away() {
 }
 
 #[test]
+fn upgrade_does_not_report_a_device_that_was_stored_with_its_whole_resource() {
+    let mut scenario = with_box(Scenario::new());
+    scenario.stops_as_planned();
+    scenario.rewrites_records(&key(VAN), "state", |name, record| {
+        let is_meant = name == "online-devices";
+        if is_meant {
+            record["resources"] = serde_json::json!(["box/FirstSession0001"]);
+        }
+        is_meant
+    });
+    scenario.restarts();
+    preloads(&mut scenario);
+    scenario.connects("van@a.example/box/FirstSession0001");
+    assert_eq!(events_within(&mut scenario, 60), [""; 0]);
+}
+
+#[test]
 fn takeover_reports_only_a_device_that_died_with_its_member() {
     let mut scenario = with_box(Scenario::clustered(&[]));
     scenario.moves(VAN);
@@ -160,4 +177,20 @@ fn nothing_is_stored_without_a_webhook() {
     watches(&mut scenario);
     scenario.sends(BOX, "<presence/>");
     assert_eq!(events(&mut scenario), ["online box"]);
+}
+
+#[test]
+fn device_with_a_tag_keeps_its_name_through_a_power_cut() {
+    let [before, after] = ["van@a.example/box/BeforeTheCut0001", "van@a.example/box/AfterTheCut00002"];
+    let mut scenario = Scenario::new();
+    watches(&mut scenario);
+    scenario.come_online(&[before, after]);
+    scenario.loses_connection(before);
+    assert_eq!(events_within(&mut scenario, 100), ["online box"]);
+    scenario.come_online(&[before, "van@a.example/box/lid"]);
+    scenario.closes("van@a.example/box/lid");
+    assert_eq!(events_within(&mut scenario, 30), ["online box/lid", "offline box/lid closed"]);
+    scenario.closes(before);
+    scenario.closes(after);
+    assert_eq!(events_within(&mut scenario, 30), ["offline box closed"]);
 }

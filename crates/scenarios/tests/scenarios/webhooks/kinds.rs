@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::webhooks::Webhook;
 use stentor_entity_core::{DomainState, RemovalStep, erasure, transfer};
-use stentor_transfer::{ImportBatch, ImportProgress, TransferMessage, TransferOwner, TransferRecord};
+use stentor_transfer::{
+    ImportBatch, ImportProgress, TransferMessage, TransferOwner, TransferRecord, TransferRosterItem,
+};
 use stentor_xmpp::Stanza;
 
 fn operates(scenario: &mut Scenario, verb: &str) {
@@ -165,6 +167,8 @@ fn items_and_reports_have_events() {
     let report =
         "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'><text>why</text></report>";
     let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='{ROMEOS}'>{report}</item></block>");
+    scenario.sends(JULIET, &format!("<iq type='set' id='b'>{}</iq>", block.replace(report, "")));
+    check(&mut scenario, "contact.blocked", json!({ "account": account, "contact": ROMEOS }));
     scenario.sends(JULIET, &format!("<iq type='set' id='b'>{block}</iq>"));
     let data = json!({ "account": account, "reported": ROMEOS, "reason": "spam", "comment": "why" });
     let reported = check(&mut scenario, "report.created", data);
@@ -189,7 +193,13 @@ fn import_makes_no_event() {
     for (owner, pieces) in [
         (
             TransferOwner::Account("old@a.example".into()),
-            vec![message(JULIET, "chat"), TransferRecord::Disabled { reason: None, cause: None }],
+            vec![
+                TransferRecord::Contact(TransferRosterItem::new(ROMEOS, "both")),
+                TransferRecord::Request { jid: "nurse@a.example".into(), xml: String::new() },
+                TransferRecord::Blocked(vec!["tybalt@a.example".into()]),
+                message(JULIET, "chat"),
+                TransferRecord::Disabled { reason: None, cause: None },
+            ],
         ),
         (TransferOwner::Room(room.into()), vec![message(&format!("{room}/j"), "groupchat")]),
     ] {
@@ -202,7 +212,7 @@ fn import_makes_no_event() {
     scenario.crashes();
     assert_eq!(
         scenario.command("old@a.example", EntityCommand::Describe),
-        CommandReply::Account { contacts: 0, waiting: 1 }
+        CommandReply::Account { contacts: 1, waiting: 1 }
     );
     assert_eq!(scenario.receives(HOOK), [""; 0]);
 }

@@ -1,6 +1,7 @@
 //! Webhook events: which changes cause one, and how they are queued for their receiver.
 
 mod absence;
+mod contacts;
 mod devices;
 mod kinds;
 mod message_kinds;

@@ -1,6 +1,6 @@
 //! `stentor export`: a folder with a file of XEP-0227, and the uploaded files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -11,10 +11,14 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliSession, plural};
-use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
-use stentor_admin::operations::data::person_export::PersonExport;
+use stentor_admin::inputs::{AccountOrDomainJid, DomainInput};
+use stentor_admin::limits::EXPORT_BATCH_SIZE;
+use stentor_admin::operations::data::person_export::{
+    DETAILS_FILE, DOCUMENT_FILE, NOT_IN_PERSON_EXPORT, PersonExport, file_path,
+};
+use stentor_admin::operations::data::transfer_export::{BatchedExportPage, ExportOwnerKind};
 use stentor_admin::operations::data::{transfer, transfer_export};
-use stentor_admin::operations::people::{group_list, user_list, user_trash};
+use stentor_admin::operations::people::{group_list, user_trash};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export, write_personal_export};
 use stentor_transfer::{
     ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,
@@ -76,6 +80,8 @@ struct ExportRun<'a> {
     has_files: bool,
     /// True if the export is for another server. No such server loads files, so their content is not read.
     is_for_peer: bool,
+    /// True if the export is one person's data, for people to read.
+    is_personal: bool,
     /// The exported address, until it is recorded in the audit log.
     unaudited_address: Option<String>,
     /// The deleted accounts of all domains that could still be restored. The export is as it would be after their erasure.
@@ -115,6 +121,7 @@ fn export(
         ticker,
         has_files,
         is_for_peer: export_format.is_some(),
+        is_personal: address.local().is_some() && export_format.is_none(),
         unaudited_address,
         deleted: deleted.into_iter().map(|account| account.jid).collect(),
         summary: TransferSummary::default(),
@@ -130,15 +137,16 @@ fn export(
         peer.write(&run.spool, &domain, folder, &mut run.summary.report)?;
         run.summary.notes.push(advice.to_owned());
     } else {
-        let path = folder.join("export.xml");
+        let path = folder.join(DOCUMENT_FILE);
         let mut out = BufWriter::new(create(&path)?);
         match address.local() {
-            Some(_) => write_personal_export(&run.spool, &account, &mut out, &path)?,
+            Some(_) => write_personal_export(&run.spool, &account, None, &mut out, &path)?,
             None => write_export(&run.spool, &domain, &mut out, &path)?,
         }
         out.flush().map_err(|error| CliError::for_file(&path, &error))?;
     }
-    run.summary.notes.push(format!("An export does not contain {NOT_EXPORTED}."));
+    let omitted = if run.is_personal { NOT_IN_PERSON_EXPORT } else { NOT_EXPORTED };
+    run.summary.notes.push(format!("An export does not contain {omitted}."));
     let synced = stentor_files::sync_tree(folder).and_then(|()| stentor_files::sync_name(folder));
     synced.map_err(|error| CliError::for_file(folder, &error))?;
     Ok(run.summary)
@@ -170,34 +178,25 @@ impl ExportRun<'_> {
     fn export_domain(&mut self, domain: &DomainInput) -> Result<(), TransferAbortError> {
         self.export_owner(&TransferOwner::Host(domain.to_string()))?;
         self.export_deleted_names(domain)?;
-        let mut accounts: user_list::ListUsers =
-            serde_json::from_value(json!({ "host": domain })).map_err(|_| unexpected())?;
-        loop {
-            let page = call(self.cli_session, &accounts)?;
-            for account in page.entries {
-                accounts.after = account.jid.parse::<AccountJid>().ok();
-                self.export_owner(&TransferOwner::Account(account.jid))?;
-            }
-            if !page.has_more {
-                break;
-            }
-        }
-        let mut groups =
-            group_list::ListGroups { host: Some(domain.clone()), prefix: None, limit: None, after: None };
+        self.export_listed(domain, ExportOwnerKind::Accounts)?;
+        let mut groups = group_list::ListGroups {
+            host: Some(domain.clone()),
+            invited: false,
+            prefix: None,
+            limit: None,
+            after: None,
+        };
         for entry in self
             .cli_session
             .fetch_all_pages(&mut groups, |list, last| list.after = last.group.parse().ok())?
         {
-            self.export_owner(&TransferOwner::Group(entry.group))?;
+            // An import would make a dormant group active. The accounts have its restriction.
+            if !entry.is_dormant {
+                self.export_owner(&TransferOwner::Group(entry.group))?;
+            }
         }
-        let list = |is_nodes| transfer_export::ListExportOwners {
-            domain: domain.clone(),
-            is_nodes,
-            after: None,
-            service: None,
-        };
-        self.export_listed(list(false))?;
-        self.export_listed(list(true))
+        self.export_listed(domain, ExportOwnerKind::Rooms)?;
+        self.export_listed(domain, ExportOwnerKind::Nodes)
     }
 
     /// Keeps the names of deleted accounts reserved. Their data is left out.
@@ -212,24 +211,62 @@ impl ExportRun<'_> {
         Ok(())
     }
 
-    /// Exports all rooms or nodes that `request` lists, page by page.
+    /// Exports all accounts, rooms or nodes of a domain, page by page.
     fn export_listed(
         &mut self,
-        mut request: transfer_export::ListExportOwners,
+        domain: &DomainInput,
+        kind: ExportOwnerKind,
     ) -> Result<(), TransferAbortError> {
+        let mut request =
+            transfer_export::ListExportOwners { domain: domain.clone(), kind, after: None, service: None };
         while let owners = call_json::<Vec<TransferOwner>>(self.cli_session, &request)?
-            && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) = owners.last()
+            && let Some(
+                TransferOwner::Account(last)
+                | TransferOwner::Room(last)
+                | TransferOwner::Node { name: last, .. },
+            ) = owners.last()
         {
             request.after = Some(last.clone());
             request.service = owners.last().map(|owner| owner.domain().to_owned());
-            for owner in &owners {
-                self.export_owner(owner)?;
+            self.export_owners(owners)?;
+        }
+        Ok(())
+    }
+
+    /// Exports accounts, rooms or nodes, with a page of several of them in each request.
+    fn export_owners(&mut self, owners: Vec<TransferOwner>) -> Result<(), TransferAbortError> {
+        let mut pending: VecDeque<_> =
+            owners.into_iter().map(|owner| (owner, ExportCursor::default())).collect();
+        while !pending.is_empty() {
+            let json = json!(pending.iter().take(EXPORT_BATCH_SIZE).collect::<Vec<_>>()).to_string();
+            let request = transfer_export::ReadExportBatch { json, has_files: self.has_files };
+            for text in call(self.cli_session, &request)? {
+                let (owner, _) = pending.pop_front().ok_or_else(unexpected)?;
+                let Some(BatchedExportPage { mut page, slots }) =
+                    serde_json::from_str(&text).map_err(|_| unexpected())?
+                else {
+                    if !self.deleted.contains(&owner.to_string()) {
+                        self.summary
+                            .report
+                            .record_omitted(&owner, "accounts: it was deleted during the export");
+                    }
+                    continue;
+                };
+                let next = page.next.take();
+                self.add_page(&owner, page)?;
+                match next {
+                    Some(cursor) => pending.push_back((owner, cursor)),
+                    None => {
+                        self.summary.report.count_owner(&owner);
+                        self.export_files(&owner, slots)?;
+                    }
+                }
             }
         }
         Ok(())
     }
 
-    /// Exports an account, and what its person has written in rooms and nodes.
+    /// Exports an account, what its person has written in rooms and nodes, and the details.
     fn export_person(&mut self, person: &BareJid, account: &TransferOwner) -> Result<(), TransferAbortError> {
         let mut export = PersonExport::new(person);
         while let Some(request) = export.next_request() {
@@ -238,6 +275,9 @@ impl ExportRun<'_> {
             let (owner, page) = export.advance(call(self.cli_session, &request)?).map_err(CliError::from)?;
             self.add_page(&owner, page)?;
         }
+        let path = self.folder.join(DETAILS_FILE);
+        let details = format!("{:#}", export.details());
+        create(&path)?.write_all(details.as_bytes()).map_err(|error| CliError::for_file(&path, &error))?;
         self.finish_owner(account)
     }
 
@@ -276,16 +316,25 @@ impl ExportRun<'_> {
         if let TransferOwner::Account(account) = owner
             && self.has_files
         {
-            let FileResponse::Slots(mut slots) =
+            let FileResponse::Slots(slots) =
                 request_file(self.cli_session, &FileRequest::List(account.clone()))?
             else {
                 return Err(unexpected().into());
             };
-            slots.sort();
-            slots.dedup();
-            for slot in slots {
-                self.export_file(owner, slot)?;
-            }
+            self.export_files(owner, slots)?;
+        }
+        Ok(())
+    }
+
+    fn export_files(
+        &mut self,
+        owner: &TransferOwner,
+        mut slots: Vec<String>,
+    ) -> Result<(), TransferAbortError> {
+        slots.sort();
+        slots.dedup();
+        for slot in slots {
+            self.export_file(owner, slot)?;
         }
         Ok(())
     }
@@ -310,7 +359,7 @@ impl ExportRun<'_> {
         let FileResponse::Name(name) = request_file(self.cli_session, &request)? else {
             return Err(unexpected().into());
         };
-        let relative_path = format!("{FILES}/{slot}");
+        let relative_path = file_path(&slot, if self.is_personal { name.as_deref() } else { None });
         let path = self.folder.join(&relative_path);
         let mut offset = 0;
         let mut file = create(&path)?;

@@ -14,6 +14,7 @@ use stentor_entity_core::transfer::owner_key;
 use stentor_import::{ImportOptions, ImportSource, ImportSpool, MigrationError};
 use stentor_transfer::TransferOwner;
 
+use super::absent_people;
 use super::domains::SourceDomains;
 use super::groups::PendingGroups;
 use super::owner::ImportRun;
@@ -114,8 +115,10 @@ fn import(
     if !arguments.dry_run {
         domains.check_served()?;
     }
+    let missing =
+        absent_people::record(cli_session, &spool, &domains, arguments.dry_run, &mut summary.report)?;
     let spool = Mutex::new(spool);
-    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run);
+    let run = ImportRun::new(cli_session, &spool, summary, missing, arguments.dry_run);
     let pending_groups = PendingGroups::default();
     let done = for_each_owner(&spool, |owner| {
         let Some(domain) = domains.for_owner(owner) else { return Ok(()) };

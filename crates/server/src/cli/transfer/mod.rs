@@ -1,6 +1,7 @@
 //! `stentor import` and `stentor export`. They read and write files with the rights of the caller, and pass the data
 //! through the running server.
 
+mod absent_people;
 mod domains;
 mod export;
 mod groups;

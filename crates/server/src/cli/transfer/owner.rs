@@ -27,6 +27,7 @@ use stentor_transfer::{
 };
 use stentor_xmpp::BareJid;
 
+use super::absent_people::MissingPeople;
 use super::domains::SourceDomain;
 use super::renewal::{IN_USE, IncrementalImport, OwnerDiff, USED};
 use super::server::{ProgressTicker, TransferAbortError, call, call_json, progress, request_file};
@@ -39,8 +40,8 @@ pub(super) struct ImportRun<'a> {
     is_dry_run: bool,
     /// The domains whose import is in the audit log.
     audited_domains: Mutex<BTreeSet<String>>,
-    /// The accounts of the source that were erased here.
-    erased: Mutex<Vec<BareJid>>,
+    /// It is complete before the first room, since accounts come first.
+    missing: Mutex<MissingPeople>,
     summary: Mutex<TransferSummary>,
     /// Held while a file is sent, since the server takes one at a time.
     upload_lock: Mutex<()>,
@@ -84,6 +85,7 @@ impl<'a> ImportRun<'a> {
         cli_session: &'a CliSession,
         spool: &'a Mutex<ImportSpool>,
         summary: TransferSummary,
+        missing: MissingPeople,
         is_dry_run: bool,
     ) -> Self {
         Self {
@@ -91,7 +93,7 @@ impl<'a> ImportRun<'a> {
             spool,
             is_dry_run,
             audited_domains: Mutex::default(),
-            erased: Mutex::default(),
+            missing: Mutex::new(missing),
             summary: Mutex::new(summary),
             upload_lock: Mutex::default(),
             ticker: ProgressTicker::new(cli_session.output),
@@ -103,7 +105,8 @@ impl<'a> ImportRun<'a> {
 
     /// Erases again the people whom the source still has, since other people's data may have brought theirs back.
     pub(super) fn repeat_erasures(&self) -> Result<(), CliError> {
-        for person in std::mem::take(&mut *self.erased.lock()) {
+        let erased = std::mem::take(&mut self.missing.lock().erased);
+        for person in erased {
             let erasure =
                 users::RemoveUser { everywhere: true, ..users::RemoveUser::account(AccountJid(person)) };
             call(self.cli_session, &erasure)?;
@@ -139,7 +142,11 @@ impl<'a> ImportRun<'a> {
             self.advance(pieces.min(left));
             left = left.saturating_sub(pieces);
         };
-        let has_files = match OwnerDiff::from_plan(&plan) {
+        let diff = OwnerDiff::from_plan(&plan);
+        if matches!(diff, OwnerDiff::Removed(..) | OwnerDiff::AlreadyRemoved) {
+            self.missing.lock().addresses.insert(owner.to_string());
+        }
+        let is_imported = match diff {
             OwnerDiff::New => self.send_batches(&mut plan, None, domain, &mut advance)?,
             OwnerDiff::Changed(kinds) => {
                 let import = IncrementalImport::new(self.cli_session, &mut plan, kinds)?;
@@ -182,10 +189,21 @@ impl<'a> ImportRun<'a> {
             }
             OwnerDiff::AlreadyRemoved => false,
         };
-        if has_files {
+        if is_imported {
             self.import_files(&plan, domain, &mut advance)?;
+            self.report_if_ownerless(owner)?;
         }
         advance(u64::MAX);
+        Ok(())
+    }
+
+    fn report_if_ownerless(&self, owner: &TransferOwner) -> Result<(), TransferAbortError> {
+        let TransferOwner::Room(room) = owner else { return Ok(()) };
+        let exists = |jid: &str| BareJid::parse(jid).is_ok() && !self.missing.lock().addresses.contains(jid);
+        let lacks_owner = self.spool.lock().lacks_owner(owner, exists)?;
+        if lacks_owner {
+            self.summary.lock().rooms_without_owner.insert(room.clone());
+        }
         Ok(())
     }
 
@@ -232,7 +250,9 @@ impl<'a> ImportRun<'a> {
             if progress == ImportProgress::Erased {
                 let reason = "all of its data: the person was erased here";
                 self.summary.lock().report.record_omitted(owner, reason);
-                self.erased.lock().extend(owner_key(owner).map(|key| key.jid().clone()));
+                let missing = &mut *self.missing.lock();
+                missing.erased.extend(owner_key(owner).map(|key| key.jid().clone()));
+                missing.addresses.insert(owner.to_string());
                 return Ok(false);
             }
             if self.is_dry_run

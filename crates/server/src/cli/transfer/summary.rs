@@ -1,6 +1,6 @@
 //! The outcome of an import or an export, as JSON and for people.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stentor_import::{MigrationFinding, MigrationReport, for_people};
@@ -24,6 +24,9 @@ pub(super) struct TransferSummary {
     pub imported_before: u64,
     /// The number of accounts, rooms, nodes and groups that were imported before, and have changed since.
     pub renewed: u64,
+    /// The imported rooms to which the sources give no owner who has an account.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub rooms_without_owner: BTreeSet<String>,
     /// The settings that the server lacks.
     pub settings: Vec<String>,
     pub notes: Vec<String>,
@@ -41,13 +44,20 @@ impl TransferSummary {
             ));
         }
         if self.renewed > 0 {
-            counts.push(format!("{} of them had changed since an earlier run.", self.renewed));
+            counts.push(format!(
+                "Accounts, rooms and nodes that changed since the last import: {}",
+                self.renewed
+            ));
         }
         let sections = [
             ("Sources:", sources.clone()),
             (title, counts),
             ("Left out:", findings(left_out, OMITTED_ADVICE)),
             ("Different here:", findings(changed, CHANGED_ADVICE)),
+            (
+                "Rooms without an owner (`stentor room affiliate ROOM JID owner` gives them one):",
+                self.rooms_without_owner.iter().cloned().collect(),
+            ),
             ("Settings that are needed:", self.settings.clone()),
             ("Notes:", self.notes.clone()),
         ];

@@ -28,7 +28,7 @@ fn contacts_and_blocks_reach_the_client() {
         json!({ "jid": JULIET, "contact": ROMEO, "name": "R <&>", "groups": ["Verona"] }),
     );
     juliet.read_until("<group>Verona");
-    let expected = json!([{ "jid": ROMEO, "name": "R <&>", "groups": ["Verona"], "subscription": "both", "is_pending": false }]);
+    let expected = json!([{ "jid": ROMEO, "name": "R <&>", "groups": ["Verona"], "subscription": "both", "is_pending": false, "is_requesting": false, "is_request_only": false }]);
     assert_eq!(api.call("contact.list", own.clone())["entries"], expected);
     api.call("contact.remove", both.clone());
     juliet.read_until("subscription='remove'");

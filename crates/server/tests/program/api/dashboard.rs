@@ -32,7 +32,7 @@ fn users_are_counted_and_audit_events_are_filtered() {
     api.call("user.disable", json!({ "jid": ROMEO }));
     let juliet = api.online(&format!("{JULIET}/a"));
     let count = || api.call("user.count", json!({ "host": "example.org" }));
-    let expected = |online: u8| json!({ "accounts": 2, "online": online, "day": 1, "week": 1, "month": 1, "disabled": 1, "disabled_accounts": [ROMEO] });
+    let expected = |online: u8| json!({ "accounts": 2, "online": online, "resumable": 0, "day": 1, "week": 1, "month": 1, "disabled": 1, "disabled_accounts": [ROMEO] });
     assert_eq!(count(), expected(1));
     api.call("session.kick", json!({ "jid": JULIET }));
     drop(juliet);

@@ -1,10 +1,14 @@
 //! S184: oversized and too many requests.
 
+use std::io::{Read, Write};
+
 use serde_json::json;
+use stentor_admin::limits::HTTP_CONNECTIONS_MAX;
 use stentor_testkit::checked::address;
 use stentor_testkit::client::TestClient;
 
-use super::{ApiFixture, JULIET, request};
+use super::{ApiFixture, JULIET, connect, request};
+use crate::silent_connections::silent_connections;
 
 /// The response is received although the body is never sent.
 #[test]
@@ -90,5 +94,26 @@ fn reload_changes_the_rate() {
     crate::domains::change_file(&api.server, |text| text + "[admin]\nrequests_per_second_max = 1\n");
     api.run("reload");
     stentor_testkit::checked::wait_for("a refusal", is_refused);
+    api.stop();
+}
+
+#[test]
+fn silent_connections_make_way_for_the_api() {
+    let api = ApiFixture::start(&[]);
+    let before_request = silent_connections(api.address, HTTP_CONNECTIONS_MAX);
+    api.call("status", json!({}));
+    drop(before_request);
+    // One token can have only half of the operations in progress.
+    let tokens = [(); 2].map(|()| api.token("--role read"));
+    let without_body = |token: &String| {
+        let whole = request(token, "user.list", "Expect: 100-continue\r\n", "{}");
+        let mut stream = connect(api.address);
+        stream.write_all(whole.strip_suffix("{}").unwrap().as_bytes()).unwrap();
+        stream.read_exact(&mut [0; 12]).unwrap();
+        stream
+    };
+    let before_body: Vec<_> = tokens.iter().cycle().take(HTTP_CONNECTIONS_MAX).map(without_body).collect();
+    assert_eq!(api.call_with_token("", "status", &json!({})).0, 401);
+    drop(before_body);
     api.stop();
 }

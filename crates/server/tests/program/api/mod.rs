@@ -3,11 +3,13 @@
 mod accounts;
 mod chat_changes;
 mod chats;
+mod costs;
 mod dashboard;
 mod declared_release;
 mod devices;
 mod erasure;
 mod export;
+mod friends;
 mod full_queues;
 mod generated_clients;
 mod history;

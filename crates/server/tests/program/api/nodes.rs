@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ApiFixture, JULIET, ROMEO};
+use super::{ApiFixture, JULIET, ROMEO, column};
 use stentor_testkit::checked::{address, wait_for};
 use stentor_testkit::client::TestClient;
 
@@ -196,5 +196,102 @@ fn item_keeps_a_prefix_that_the_request_declares_for_a_value() {
     let items = api.call("node.items", json!({ "host": "example.org", "node": "news" })).to_string();
     assert!(items.contains("type='p:T' xmlns:p='urn:types'"), "{items}");
     drop(juliet);
+    api.stop();
+}
+
+#[test]
+fn status_of_a_limit_says_whether_to_retry() {
+    let api = ApiFixture::start(&[("STENTOR__LIMITS__ITEMS_PER_MINUTE_MAX", "1")]);
+    api.server.ensure_account(JULIET);
+    api.call("node.set", json!({ "node": "news", "publishers": [JULIET] }));
+    let item = json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>" });
+    // A new minute can begin between two of them.
+    let mut statuses = (0..3).map(|_| api.call_with_token(&api.token, "node.publish", &item).0);
+    assert_eq!(statuses.find(|status| *status != 200), Some(429));
+    let owners: Vec<String> = (0..5_001).map(|number| format!("u{number}@example.org")).collect();
+    let (status, error) =
+        api.call_with_token(&api.token, "node.set", &json!({ "node": "news", "owners": owners }));
+    assert_eq!(status, 422, "{error}");
+    api.stop();
+}
+
+#[test]
+fn all_nodes_are_listed_in_pages_and_by_prefix() {
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
+    api.server.ensure_account(JULIET);
+    api.call("node.create", json!({ "jid": JULIET, "node": "Zoë" }));
+    for node in ["readings", "readings/", "readings/boiler", "readings/ü", "readings0", "gone"] {
+        api.call("node.set", json!({ "node": node }));
+    }
+    api.call("node.delete", json!({ "node": "gone" }));
+    let names = |input| column(&api.call("node.list", input), "node").join(" ");
+    assert_eq!(names(json!({})), "Zoë readings readings/ readings/boiler readings/ü readings0");
+    assert_eq!(names(json!({ "prefix": "readings/" })), "readings/ readings/boiler readings/ü");
+    assert_eq!(
+        names(json!({ "host": SERVICE, "prefix": "readings/", "after": "readings/" })),
+        "readings/boiler readings/ü"
+    );
+    assert_eq!(names(json!({ "prefix": "readings/", "after": "z" })), "");
+    for input in [json!({ "jid": null }), json!({ "jid": JULIET, "prefix": "r" }), json!({ "prefix": "\0" })]
+    {
+        assert_eq!(api.call_with_token(&api.token, "node.list", &input).0, 400, "{input}");
+    }
+    for number in 0..501 {
+        api.call("node.set", json!({ "node": format!("van/{number:03}") }));
+    }
+    let first = api.call("node.list", json!({ "prefix": "van/" }));
+    assert_eq!(names(json!({ "prefix": "van/", "after": first["next"] })), "van/500");
+    assert_eq!(api.run("node list").lines().count(), 1 + 6 + 501);
+    api.stop();
+}
+
+#[test]
+fn items_are_read_by_time() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("node.set", json!({ "node": "news", "publishers": [JULIET] }));
+    let last_time = || api.call("node.items", json!({ "node": "news" }))["entries"][0]["published"].clone();
+    let mut times = Vec::new();
+    for id in ["a", "b", "c", "d"] {
+        let item = json!({ "from": JULIET, "node": "news", "id": id, "xml": "<a xmlns='urn:example'/>" });
+        wait_for("a later millisecond", || {
+            api.call("node.publish", item.clone());
+            times.last() != Some(&last_time())
+        });
+        times.push(last_time());
+    }
+    let mut input = json!({ "node": "news", "since": times[1], "until": times[3], "limit": 1 });
+    let first = api.call("node.items", input.clone());
+    input["after"] = first["next"].clone();
+    let second = api.call("node.items", input);
+    assert_eq!([column(&first, "id"), column(&second, "id")], [["c"], ["b"]]);
+    assert_eq!(second["has_more"], false);
+    assert_eq!(column(&api.call("node.items", json!({ "node": "news", "since": "1h" })), "id").len(), 4);
+    assert_eq!(api.call("node.items", json!({ "node": "news", "until": "1h" }))["entries"], json!([]));
+    api.stop();
+}
+
+#[test]
+fn routine_calls_of_a_token_have_one_audit_entry_for_each_target() {
+    let api = ApiFixture::start(&[]);
+    let item = json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>" });
+    for jid in [JULIET, ROMEO] {
+        api.server.ensure_account(jid);
+    }
+    assert_eq!(api.call_with_token(&api.token, "node.items", &json!({ "node": "news" })).0, 404);
+    api.call("node.set", json!({ "node": "news", "publishers": [JULIET] }));
+    for _ in 0..3 {
+        api.call("node.publish", item.clone());
+        api.call("node.items", json!({ "node": "news" }));
+        api.call("chat.list", json!({ "jid": JULIET }));
+        api.call("chat.list", json!({ "jid": ROMEO }));
+    }
+    api.call_with_token(&api.token("--role administer"), "chat.list", &json!({ "jid": ROMEO }));
+    api.run("node items news");
+    api.run("node items news");
+    let expected =
+        "node.items node.items chat.list chat.list chat.list node.items node.publish node.set node.items";
+    let page = api.call("audit", json!({ "domain": "example.org", "limit": 9 }));
+    assert_eq!(column(&page, "operation").join(" "), expected);
     api.stop();
 }

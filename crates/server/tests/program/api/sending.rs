@@ -52,7 +52,7 @@ fn accepted_request_survives_a_kill_and_retry_is_idempotent() {
         let responses = std::thread::scope(|scope| {
             [(); 4].map(|()| scope.spawn(one)).map(|thread| thread.join().unwrap())
         });
-        assert!(responses.iter().all(|(status, _)| matches!(status, 200 | 409)), "{responses:?}");
+        assert!(responses.iter().all(|(status, _)| matches!(status, 200 | 503)), "{responses:?}");
         let new: Vec<_> = responses.iter().filter(|(_, response)| response["is_repeat"] == false).collect();
         assert_eq!(new.len(), 1, "{responses:?}");
         new[0].1["id"].as_str().unwrap().to_owned()

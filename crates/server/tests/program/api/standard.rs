@@ -6,7 +6,7 @@ use stentor_testkit::client::{TestClient, send_iq};
 use super::{ApiFixture, JULIET, ROMEO, column};
 
 /// Sends a command, with one field if that has a name.
-fn run(client: &mut TestClient, to: &str, node: &str, field: &str, values: &[&str]) -> String {
+pub(super) fn run(client: &mut TestClient, to: &str, node: &str, field: &str, values: &[&str]) -> String {
     let values: String = values.iter().map(|value| format!("<value>{value}</value>")).collect();
     let form = format!("<x xmlns='jabber:x:data' type='submit'><field var='{field}'>{values}</field></x>");
     let command = format!(

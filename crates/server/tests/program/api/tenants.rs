@@ -96,3 +96,32 @@ fn tenant_does_not_see_failed_operations_from_before_its_domain_existed() {
     assert_eq!(column(&all, "outcome"), ["done", "failed", "failed", "failed", "failed"]);
     api.stop();
 }
+
+#[test]
+fn moderator_of_a_domain_mutes_and_lists_only_there() {
+    const ROOM: &str = "lounge@rooms.example.org";
+    let api = ApiFixture::start(&[]);
+    for jid in ["ann@example.org", "boss@example.org", "tom@example.org", "nia@example.net"] {
+        api.server.ensure_account(jid);
+    }
+    api.call("room.create", json!({ "room": ROOM, "owner": "ann@example.org" }));
+    api.run("admin add boss@example.org --role administer");
+    api.call("user.mute", json!({ "jid": "nia@example.net", "until": "1h" }));
+    let token = api.token("--role moderate --domain example.org");
+    for (input, status) in [
+        (json!({ "jid": "tom@example.org", "until": "2h" }), 200),
+        (json!({ "jid": "boss@example.org", "until": "2h" }), 403),
+        (json!({ "jid": "nia@example.net", "until": "2h" }), 403),
+        (json!({ "jid": "nia@example.net", "until": "3h", "room": ROOM, "reason": "Phishing" }), 200),
+        (json!({ "jid": "tom@example.org", "until": "2h", "reason": "\u{1}" }), 400),
+        (json!({ "jid": "tom@example.org", "until": "2h", "reason": "x".repeat(501) }), 422),
+    ] {
+        assert_eq!(api.call_with_token(&token, "user.mute", &input).0, status, "{input}");
+    }
+    let (_, first) = api.call_with_token(&token, "user.muted", &json!({ "limit": 1 }));
+    let (_, rest) = api.call_with_token(&token, "user.muted", &json!({ "after": first["next"] }));
+    assert_eq!(first["entries"][0]["jid"], "tom@example.org");
+    assert_eq!((&rest["entries"][0]["room"], &rest["entries"][1]), (&json!(ROOM), &json!(null)));
+    assert_eq!(api.call("user.show", json!({ "jid": "nia@example.net" }))["offline_messages"], 1);
+    api.stop();
+}

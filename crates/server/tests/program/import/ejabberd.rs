@@ -8,7 +8,7 @@ const TABLES: &str =
 pub(super) const HALL_KEY: &str = r#"{<<"hall">>,<<"rooms.example.org">>}"#;
 
 /// Writes a dump with the accounts of Juliet and Romeo, and these rows.
-fn dump(server: &CheckedServer, rows: &str) -> PathBuf {
+pub(super) fn dump(server: &CheckedServer, rows: &str) -> PathBuf {
     let account = |name| format!(r#"{{passwd,{{<<"{name}">>,<<"example.org">>}},<<"{PASSWORD}">>}}."#);
     let path = server.folder().join("dump");
     fs::write(&path, [TABLES, &account("juliet"), &account("romeo"), rows].concat()).unwrap();

@@ -92,6 +92,28 @@ fn only_an_expired_token_with_a_valid_signature_is_called_expired() {
 }
 
 #[test]
+fn expired_and_disabled_tokens_do_not_lock_out_their_address() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    assert_contains(&plain(&server, "romeo@example.net", &token_for("romeo")).1, "<success");
+    run(&server, "user disable romeo@example.net").unwrap();
+    configure(&server, BY_SECRET, "fruitless_per_minute_max = 10\nunauthenticated_per_address_max = 5\n");
+    let expired = token(json!({ "sub": "juliet", "exp": 1_000 }));
+    let mut lingering = Vec::new();
+    for _ in 0..12 {
+        assert_contains(&plain(&server, JULIET, &expired).1, "<credentials-expired/>");
+        assert_contains(&plain(&server, "romeo@example.net", &token_for("romeo")).1, "<account-disabled/>");
+        let mut leaving = connect(&server, DOMAIN);
+        auth(&mut leaving, "OAUTHBEARER", &bearer("", &expired));
+        assert_contains(&response(&mut leaving), "<challenge");
+        lingering.push(plain(&server, JULIET, &expired).0);
+    }
+    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<success");
+    drop(lingering);
+    stop(server);
+}
+
+#[test]
 fn declared_release_does_not_change_the_failure_for_an_expired_token() {
     let server = CheckedServer::start(&[]);
     let expired = token(json!({ "sub": "juliet", "exp": 1_000 }));

@@ -35,6 +35,22 @@ fn words_are_masked_and_links_refused() {
 }
 
 #[test]
+fn words_are_no_patterns() {
+    let server = start();
+    let words = "words = ['c', 'c++', 't.me', 'f*ck', '$$$', ':(', 'a|b', '[x]', '\\d', '']";
+    install(&server, &example("words"), &format!("options = {{ {words} }}"));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
+    juliet.send(&chat(ROMEO, "C++ t.me f*ck $$$ :( a|b [x] \\d, but time fck a b x 1"));
+    romeo.read_until("<body>*** *** *** *** *** *** *** ***, but time fck a b x 1</body>");
+    install(&server, &example("spam"), &format!("options = {{ {words}, per_domain = 2, requests = 0 }}"));
+    let is_dropped =
+        |text: &str| run(&server, &format!("script try rule received {text}")).unwrap().contains("drops");
+    assert_eq!(["t.me", "time"].map(is_dropped), [true, false]);
+    uninstall(&server);
+}
+
+#[test]
 fn empty_list_of_words_matches_nothing() {
     let server = start();
     install(&server, &example("words"), "options = { words = [] }");

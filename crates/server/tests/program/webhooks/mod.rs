@@ -135,11 +135,28 @@ fn each_kind_of_event_arrives_signed() {
     juliet.send(&format!(
         "<iq type='set' id='end' to='{room}'><query xmlns='{muc}#owner'><destroy/></query></iq>"
     ));
+    server.ensure_account("van@example.org");
+    assert_succeeds(
+        &server,
+        "node set commands report_outcomes=1 --publisher juliet@example.org --subscriber van@example.org",
+    );
+    // Together, these commands are larger than the van's queue.
+    for number in 0..30 {
+        let command =
+            format!("<item id='{number}'><open xmlns='urn:x'>{}</open></item>", "x".repeat(190_000));
+        let publish =
+            format!("<pubsub xmlns='{pubsub}'><publish node='commands'>{command}</publish></pubsub>");
+        send_iq(&mut juliet, "pubsub.example.org", "set", &publish);
+    }
     server.ensure_account("new@example.org");
     let block = "<block xmlns='urn:xmpp:blocking'><item jid='new@example.org'/></block>";
     send_iq(&mut juliet, "", "set", block);
     assert_succeeds(&server, "message send new@example.org juliet@example.org refused");
     wait_for("the refusal", || receiver.events().iter().any(|event| event["type"] == "message.refused"));
+    send_iq(&mut juliet, "", "set", "<unblock xmlns='urn:xmpp:blocking'/>");
+    juliet.send("<presence to='new@example.org' type='subscribe'/>");
+    wait_for("the request", || receiver.events().iter().any(|event| event["type"] == "contact.requested"));
+    assert_succeeds(&server, "user befriend new@example.org juliet@example.org");
     drop(juliet);
     for command in ["disable new@example.org", "enable new@example.org", "delete new@example.org"] {
         assert_succeeds(&server, &format!("user {command}"));
@@ -262,6 +279,11 @@ fn dead_receiver_has_a_bounded_backlog() {
     );
     assert_eq!(numbers(&events), Vec::from_iter(dropped..200));
     wait_for("the end of the failure", || listed(&server)["failure"].is_null());
+    let recovered = listed(&server);
+    assert!(
+        count(&recovered, "dropped_total") == dropped && recovered["next_attempt"].is_null(),
+        "{recovered}"
+    );
     assert!(!server.log().concat().contains("hidden") && !entry.to_string().contains("hidden"));
 }
 

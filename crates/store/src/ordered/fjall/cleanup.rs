@@ -25,6 +25,8 @@ pub(super) struct RetainedData {
     memtables: Vec<Arc<Memtable>>,
     /// The versions with their ids, oldest first. lsm-tree does not export their type.
     versions: Vec<(u64, Box<dyn Send>)>,
+    /// The bytes of the filters and indexes that the current version keeps in memory.
+    pinned_bytes: usize,
 }
 
 impl RetainedData {
@@ -37,6 +39,7 @@ impl RetainedData {
         let version = tree.current_version();
         if self.versions.last().is_none_or(|(id, _)| *id != version.id()) {
             self.versions.push((version.id(), Box::new(version)));
+            self.pinned_bytes = tree.pinned_filter_size() + tree.pinned_block_index_size();
         }
     }
 
@@ -50,8 +53,8 @@ impl RetainedData {
     }
 }
 
-/// Copies a new manifest, frees what no snapshot needs, and returns the memory that is still in use.
-pub(super) fn clean_up(shared: &SharedDatabase) -> StoreMemory {
+/// Copies a new manifest, and frees what no snapshot needs. Returns whether there will be more to free.
+pub(super) fn clean_up(shared: &SharedDatabase) -> bool {
     // Each snapshot holds the read lock. So if the write lock is free, only future snapshots matter.
     let (opened, next_snapshot) = match shared.try_write() {
         Some(exclusive) => {
@@ -60,9 +63,8 @@ pub(super) fn clean_up(shared: &SharedDatabase) -> StoreMemory {
         }
         None => (shared.read(), None),
     };
-    let Ok(OpenDatabase { database, rows, retained, manifest_copy, .. }) = &*opened else {
-        return StoreMemory::default();
-    };
+    let Ok(opened) = &*opened else { return false };
+    let OpenDatabase { database, rows, retained, manifest_copy, .. } = opened;
     let mut retained = retained.lock();
     manifest_copy.update(rows.tree.current_version().id());
     retained.add_current(&rows.tree);
@@ -77,10 +79,17 @@ pub(super) fn clean_up(shared: &SharedDatabase) -> StoreMemory {
         }
     }
     retained.drop_unused(&rows.tree);
-    let pinned_bytes = rows.tree.pinned_filter_size() + rows.tree.pinned_block_index_size();
-    StoreMemory {
-        cache_bytes: database.cache_size() + pinned_bytes as u64,
+    opened.is_worker_busy() || rows.tree.version_free_list_len() > 0 || retained.memtables.len() > 1
+}
+
+/// The memory that is in use. `None` during a cleanup or a repair, for which the caller must not wait.
+pub(super) fn memory_in_use(shared: &SharedDatabase) -> Option<StoreMemory> {
+    let opened = shared.try_read()?;
+    let OpenDatabase { database, retained, .. } = opened.as_ref().ok()?;
+    let retained = retained.try_lock()?;
+    Some(StoreMemory {
+        cache_bytes: database.cache_size() + retained.pinned_bytes as u64,
         memtable_bytes: retained.memtables.iter().map(|memtable| memtable.size()).sum(),
         queue_bytes: 0,
-    }
+    })
 }

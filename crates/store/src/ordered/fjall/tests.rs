@@ -97,13 +97,22 @@ fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
     }
 }
 
-/// Repeats the cleanup until `is_done` accepts its result. A single one can meet the lock of another thread.
-fn clean_up_until(table: &FjallTable, is_done: impl Fn(StoreMemory) -> bool) {
+#[track_caller]
+fn wait_until(is_done: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !is_done(cleanup::clean_up(&table.0.opened)) {
+    while !is_done() {
         assert!(Instant::now() < deadline, "the cleanup never got there");
         std::thread::yield_now();
     }
+}
+
+/// Repeats the cleanup until `is_done` accepts the memory in use. A single one can meet the lock of another thread.
+#[track_caller]
+fn clean_up_until(table: &FjallTable, is_done: impl Fn(StoreMemory) -> bool) {
+    wait_until(|| {
+        cleanup::clean_up(&table.0.opened);
+        is_done(table.memory())
+    });
 }
 
 fn put(table: &FjallTable, key: &[u8], value: Vec<u8>) {
@@ -122,6 +131,18 @@ fn idle_store_frees_its_memtable() {
     assert!(seal_if_idle());
     clean_up_until(&table, |memory| memory.memtable_bytes == 0);
     assert_eq!(table.view().get(b"key").unwrap().map(|value| value.len() as u64), Some(IDLE_FLUSH_BYTES_MIN));
+}
+
+#[test]
+fn sealed_memtable_is_freed_by_the_thread_which_then_has_no_work() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).table;
+    put(&table, b"large", vec![7; MEMTABLE_BYTES_MAX as usize]);
+    wait_until(|| table.memory().memtable_bytes > MEMTABLE_BYTES_MAX);
+    put(&table, b"small", vec![7]);
+    wait_until(|| table.memory().memtable_bytes < IDLE_GROWTH_BYTES_MAX);
+    wait_until(|| !cleanup::clean_up(&table.0.opened));
+    assert!(!TableWriteback::default().step(&table.0.opened));
 }
 
 #[test]

@@ -12,37 +12,30 @@ use lsm_tree::file::TABLES_FOLDER;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The growth of a table at which it is synced. A commit waits a few milliseconds behind as many bytes.
 const SYNC_BYTES_MIN: u64 = 1 << 20;
 /// The pause between two steps while the worker is busy.
-const BUSY_INTERVAL: Duration = Duration::from_millis(10);
-/// The pause between two steps otherwise. The worker still counts as busy for this long after a flush, because a merge
-/// may follow.
-const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const WRITEBACK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The progress of syncing the table that is being written.
 #[derive(Default)]
 pub(super) struct TableWriteback {
     table: PathBuf,
     synced_bytes: u64,
-    last_busy: Option<Instant>,
 }
 
 impl TableWriteback {
-    /// Syncs the table that is being written, if there is one. Returns the pause before the next step.
-    pub(super) fn step(&mut self, shared: &SharedDatabase) -> Duration {
-        let table = shared.read().as_ref().ok().and_then(table_in_progress);
-        if let Some(table) = table
-            && cfg!(target_os = "linux")
-        {
-            self.last_busy = Some(Instant::now());
-            // The file may not exist yet. The worker meets any other error itself.
-            let _ = self.sync_if_grown(&table);
+    /// Syncs the table that is being written. Returns whether there is one.
+    pub(super) fn step(&mut self, shared: &SharedDatabase) -> bool {
+        if !cfg!(target_os = "linux") {
+            return false;
         }
-        let is_busy = self.last_busy.is_some_and(|last_busy| last_busy.elapsed() < IDLE_INTERVAL);
-        if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }
+        let Some(table) = shared.read().as_ref().ok().and_then(table_in_progress) else { return false };
+        // The file may not exist yet. The worker meets any other error itself.
+        let _ = self.sync_if_grown(&table);
+        true
     }
 
     /// Returns whether the table was synced.
@@ -63,7 +56,7 @@ impl TableWriteback {
 
 /// The file that the worker is writing. There is one worker, so it is that of the newest table.
 fn table_in_progress(opened: &OpenDatabase) -> Option<PathBuf> {
-    if opened.rows.sealed_memtable_count() == 0 && opened.database.active_compactions() == 0 {
+    if !opened.is_worker_busy() {
         return None;
     }
     newest_table(opened)

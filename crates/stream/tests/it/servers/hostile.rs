@@ -33,6 +33,8 @@ fn only_stanzas_of_proved_domains_are_accepted() {
     check("RFC 6120 8.1.2.2", &good, &[proved, accepted]);
     let invalid_sender = message("hall@capulet.example/\u{202E}x", "romeo@montague.example");
     check("a name that we do not take", &format!("{invalid_sender}{good}"), &[proved, "Answered", accepted]);
+    let nested = good.replace("Hi", &format!("{}{}", "<a>".repeat(100), "</a>".repeat(100)));
+    check("one user's nesting", &format!("{nested}{good}"), &[proved, "Answered", accepted]);
     let refused = [
         ("another domain", "juliet@another.example", "romeo@montague.example", "Failed invalid-from"),
         ("a domain below", "juliet@rooms.capulet.example", "romeo@montague.example", "Failed invalid-from"),

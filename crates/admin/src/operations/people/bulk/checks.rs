@@ -1,12 +1,9 @@
-//! Decides whether a row of `user bulk` is bad.
+//! Finds the account of a row of `user bulk`, and checks that the caller may create it.
 
-use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_xmpp::{BareJid, prepare_localpart};
 
-use crate::groups::check_name;
-use crate::operations::shared::account_lookup::exists;
 use crate::operations::shared::account_sheet::SheetRow;
-use crate::{AdminContext, Caller, OperationResult};
+use crate::{AdminContext, Caller};
 
 /// The column that holds the accounts only if the file has no better one. It often holds people's names instead.
 pub(super) const AMBIGUOUS_COLUMN: &str = "name";
@@ -42,30 +39,9 @@ pub(super) fn check_account(context: &AdminContext, caller: &Caller, jid: &BareJ
     context
         .require_served(jid.domain())
         .and_then(|()| context.require_open(jid.domain()))
-        .map_err(|error| error.message)?;
+        .map_err(|error| error.to_string())?;
     if stentor_xmpp::is_guest(jid) {
         return Err("this name is reserved for guests; choose another name".to_owned());
-    }
-    Ok(())
-}
-
-/// True if a row for this account must have a password: the account is new, and no provider checks its logins.
-pub(super) async fn needs_password(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
-    let domain = jid.domain();
-    if context.require_served(domain).is_err() || context.require_no_provider(domain).is_err() {
-        return Ok(false);
-    }
-    Ok(!exists(context, jid).await?)
-}
-
-/// Checks the person's name, and words the error for invalid groups.
-pub(super) fn check_names(row: &SheetRow, has_valid_groups: bool) -> Result<(), String> {
-    let limit = format!("1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters");
-    if !row.full_name.is_empty() && check_name(&row.full_name).is_err() {
-        return Err(format!("the person's name must have {limit}"));
-    }
-    if !has_valid_groups {
-        return Err(format!("a group must be of the account's domain, and its name must have {limit}"));
     }
     Ok(())
 }

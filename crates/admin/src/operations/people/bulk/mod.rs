@@ -1,33 +1,30 @@
 //! `stentor user bulk`: creates the accounts of a table.
 
-mod apply;
 mod checks;
 mod report;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_xmpp::BareJid;
 
-use super::account_rows::{BadRow, check_password};
-use super::sheet_groups::SheetGroups;
+use super::table_plan::{AddressedRow, CurrentPeople, TableMode, TablePlan};
 use crate::cli::{CliError, CliSession, plural};
-use crate::inputs::{DomainInput, TextFile};
-use crate::limits::{BAD_ROWS_MAX, WALK_PAGE_SIZE};
+use crate::inputs::{DomainInput, InputFile};
+use crate::limits::WALK_PAGE_SIZE;
 use crate::operations::shared::account_lookup::exists;
 use crate::operations::shared::account_sheet::{AccountSheet, SheetKind, SheetRow};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
-use checks::{address, check_account, check_names, needs_password};
+use checks::{address, check_account};
 use report::ChangedAccounts;
 
 pub use report::BulkReport;
 
-/// Create many accounts from a CSV file
+/// Create many accounts from a spreadsheet
 ///
 /// The file needs a header row with the columns `jid` (or `username`) and `password`. Omit the passwords if
 /// the domain has a login provider. The columns `name` and `groups` are optional. Existing accounts keep
@@ -35,9 +32,9 @@ pub use report::BulkReport;
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateAccountsFromCsv {
-    /// The CSV file
+    /// The .xlsx, .ods or CSV file
     #[schemars(example = &"username,password\njuliet,wherefore art thou\n")]
-    pub file: TextFile,
+    pub file: InputFile,
     /// The domain for usernames that have none [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -68,10 +65,8 @@ impl Operation for CreateAccountsFromCsv {
         let changed =
             ChangedAccounts { host: self.host.is_some().then(|| host.clone()), ..ChangedAccounts::default() };
         let Self { file, dry_run, skip_deleted, .. } = self;
-        let sheet =
-            tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text, SheetKind::Accounts)).await;
-        let AccountSheet { rows, account_column, has_passwords, ignored, .. } =
-            sheet.map_err(ControlError::unexpected)?.map_err(ControlError::refused)?;
+        let AccountSheet { rows, account_column, has_passwords, ignored, warnings, .. } =
+            AccountSheet::read(file, SheetKind::Accounts, &host).await?;
         let has_provider = |row| {
             address(row, &host, &account_column)
                 .is_ok_and(|jid| context.providers.for_domain(jid.domain()).is_some())
@@ -85,68 +80,42 @@ impl Operation for CreateAccountsFromCsv {
             ignored_columns: ignored,
             account_column: account_column.clone(),
             changed,
+            warnings,
             ..BulkReport::default()
         };
-        let mut lines = HashMap::new();
-        let mut groups = SheetGroups::default();
+        let mut by_domain: BTreeMap<String, Vec<AddressedRow<'_>>> = BTreeMap::new();
         for page in rows.chunks(WALK_PAGE_SIZE) {
-            let mut good = Vec::new();
             for row in page {
-                let jid = address(row, &host, &account_column);
-                let needs_password = match &jid {
-                    Ok(jid) if row.password.is_empty() => needs_password(context, jid).await?,
-                    _ => true,
-                };
-                let has_valid_groups = match &jid {
-                    Ok(jid) if check_account(context, caller, jid).is_ok() => {
-                        groups.are_valid(context, row, jid.domain()).await?
-                    }
-                    _ => true,
-                };
-                let shown = jid.as_ref().ok().map(BareJid::to_string);
-                let checked = row.problem.clone().map_or(jid, Err).and_then(|jid| {
-                    check_account(context, caller, &jid)?;
-                    if needs_password {
-                        check_password(context, &jid, &row.password)?;
-                    }
-                    check_names(row, has_valid_groups)?;
-                    match *lines.entry(jid.clone()).or_insert(row.line) {
-                        first if first == row.line => Ok(jid),
-                        first => {
-                            Err(format!("line {first} has the same account; remove one of the two rows"))
-                        }
-                    }
-                });
-                match checked {
-                    Ok(jid) => good.push((row, jid)),
-                    Err(problem) => report.add_bad(BadRow { line: row.line, jid: shown, problem }),
+                let addressed = AddressedRow { row, jid: address(row, &host, &account_column) };
+                match addressed.jid.clone().and_then(|jid| check_account(context, caller, &jid).and(Ok(jid)))
+                {
+                    Ok(jid) => by_domain.entry(jid.domain().to_owned()).or_default().push(addressed),
+                    Err(problem) => report.bad.push(addressed.to_bad(row.problem.clone().unwrap_or(problem))),
                 }
             }
-            let good = report.skip_deleted(context, good, skip_deleted).await?;
-            let accounts = report.create(context, caller, good).await?;
-            report.add_details(context, caller, &accounts, &mut groups).await?;
-            caller.report_progress(format!(
-                "{} of {} rows",
-                report.created + report.existing + report.bad_rows,
-                rows.len()
-            ));
             tokio::task::yield_now().await;
         }
-        report.warnings = [groups.warnings(context).await?, report.warnings].concat();
-        report.warnings.truncate(BAD_ROWS_MAX);
-        if !dry_run {
-            let (added, bad_rows) = groups.apply(context, caller).await?;
-            report.members_added = added as u64;
-            for row in bad_rows {
-                report.add_bad(row);
+        let mut tables = Vec::new();
+        for (domain, mut rows) in by_domain {
+            let current = CurrentPeople::read_named(context, &domain, &rows).await?;
+            if skip_deleted {
+                report.existing += rows.extract_if(.., |row| current.is_deleted(row)).count() as u64;
+            }
+            tables.push((current, rows));
+        }
+        // A plan can be refused, so all are made before the first change.
+        let mut plans = Vec::new();
+        for (current, rows) in &tables {
+            plans.push(TablePlan::new(context, caller, current, rows, TableMode::Add).await?);
+        }
+        for plan in &plans {
+            report.add_plan(plan);
+            if !dry_run {
+                let taken = plan.apply(context, caller).await?;
+                report.add_applied(plan, &taken);
             }
         }
-        if report.members_added == 0 {
-            report.changed.grouped.clear();
-        }
-        report.groups = groups.addresses();
-        report.bad.sort_by_key(|row| row.line);
-        Ok(report)
+        Ok(report.finish())
     }
 
     fn created_name(report: &BulkReport) -> Option<String> {
@@ -161,15 +130,14 @@ impl Operation for CreateAccountsFromCsv {
         report.lines()
     }
 
+    fn failure(&self, report: &BulkReport) -> Option<ControlError> {
+        (report.bad_rows > 0)
+            .then(|| ControlError::refused("correct the bad rows, and run the command again"))
+    }
+
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.file.read()?;
-        match cli_session.call_and_print(&self)?.bad_rows {
-            0 => Ok(()),
-            _ => Err(CliError::new(
-                ControlErrorKind::Refused,
-                "correct the bad rows, and run the command again",
-            )),
-        }
+        cli_session.call_and_print(&self).map(drop)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The result of `user bulk`, for the API, the command and the audit log.
 
+use std::collections::{BTreeSet, HashSet};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
@@ -9,6 +11,8 @@ use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::limits::BAD_ROWS_MAX;
 use crate::operations::people::account_rows::BadRow;
+use crate::operations::people::table_plan::TablePlan;
+use crate::people_plan::warnings_of;
 
 /// The result of a CSV import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -49,7 +53,7 @@ pub struct BulkReport {
 pub(super) struct ChangedAccounts {
     pub created: Vec<BareJid>,
     pub named: Vec<BareJid>,
-    /// The accounts whose rows have groups, if any group got a new member.
+    /// The accounts that have joined a group.
     pub grouped: Vec<BareJid>,
     /// The domain that the input names. Its administrators can read the entry, so it names no other domain's account.
     pub host: Option<String>,
@@ -72,11 +76,53 @@ impl ChangedAccounts {
 }
 
 impl BulkReport {
-    pub(super) fn add_bad(&mut self, row: BadRow) {
-        self.bad_rows += 1;
-        if self.bad.len() < BAD_ROWS_MAX {
-            self.bad.push(row);
+    /// Adds the counts that a dry run has too.
+    pub(super) fn add_plan(&mut self, plan: &TablePlan<'_>) {
+        let mut groups = BTreeSet::new();
+        for person in plan.changed.iter().chain(&plan.unchanged) {
+            if person.has_account() {
+                self.existing += 1;
+            } else {
+                self.created += 1;
+            }
+            groups.extend(person.groups.iter().take(person.named_groups));
         }
+        self.groups.extend(groups.into_iter().map(|id| format!("{id}@{}", plan.current.host)));
+        self.bad.extend(plan.bad.iter().cloned());
+        // The list is cut at its end, so the warnings of single rows come last.
+        self.warnings.splice(..0, [warnings_of(&plan.consequences), plan.warnings.clone()].concat());
+        self.warnings.extend(plan.row_warnings.iter().cloned());
+    }
+
+    /// Adds the changes that a plan has made. `taken` has its new accounts that somebody else has created first.
+    pub(super) fn add_applied(&mut self, plan: &TablePlan<'_>, taken: &HashSet<BareJid>) {
+        self.created -= taken.len() as u64;
+        self.existing += taken.len() as u64;
+        for person in &plan.changed {
+            if !person.has_account() && !taken.contains(&person.jid) {
+                self.changed.created.push(person.jid.clone());
+            }
+            if person.new_name.is_some() {
+                self.names_set += 1;
+                self.changed.named.push(person.jid.clone());
+            }
+            let joined =
+                if person.has_account() { person.joined_groups().count() } else { person.groups.len() };
+            if joined > 0 {
+                self.members_added += joined as u64;
+                self.changed.grouped.push(person.jid.clone());
+            }
+        }
+    }
+
+    /// Sorts the lists, and cuts them to their limits.
+    pub(super) fn finish(mut self) -> Self {
+        self.groups.sort();
+        self.bad.sort_by_key(|row| row.line);
+        self.bad_rows = self.bad.len() as u64;
+        self.bad.truncate(BAD_ROWS_MAX);
+        self.warnings.truncate(BAD_ROWS_MAX);
+        self
     }
 
     /// The lines that the command prints.

@@ -2,24 +2,30 @@
 //! rooms have passed between the two, and the waiting notifications of the person's items. The person's own archive may
 //! be incomplete, so each account is probed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
-use stentor_entity_core::ArchiveIds;
+use futures_util::future::try_join_all;
+use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::ROSTER;
+use stentor_entity_core::account_model::relayed_authors::RelayedAuthor;
+use stentor_entity_core::admin_tasks::purge::has_rows;
 use stentor_entity_core::delivery::SEEN;
-use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
-use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
+use stentor_entity_core::delivery::entry::{EntryDirection, contact};
+use stentor_entity_core::protocol::archive::DeletionTarget;
 use stentor_entity_core::state::stored::ROWS_MAX;
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, ns};
+use stentor_entity_core::transfer::import_state_query;
+use stentor_xmpp::{BareJid, FullJid, ns};
 
 use super::erase_at;
 use super::nodes::notified_addresses;
-use super::rooms::{RoomIdentities, RoomIdentity, has_later_holder};
-use crate::limits::ROOM_LOOKUPS_MAX;
-use crate::log_pages::LogPages;
+use super::rooms::{has_later_holder, senders_to};
+use crate::limits::CONCURRENT_ACCOUNT_CHANGES_MAX;
+use crate::operations::people::relayed_messages::{
+    RelayedSearch, RoomChatEntry, RoomIdentities, RoomProbe, delete_messages, read_room_chats,
+};
+use crate::operations::shared::imported_people::waiting_peers;
 use crate::walk::{EntityWalk, WalkTarget};
-use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationResult};
+use crate::{AdminContext, Caller, ControlError, OperationResult};
 
 /// Erases the person from the accounts of a host, or of all hosts. Only those that have something are loaded.
 pub(super) async fn erase_from_all(
@@ -29,50 +35,113 @@ pub(super) async fn erase_from_all(
     person: &BareJid,
     identities: &RoomIdentities,
 ) -> OperationResult<()> {
-    let mut partner_probe = correspondence_probe(Some(contact(&person.to_jid())));
-    partner_probe.push(StoreQuery::Record { collection: ROSTER, key: person.as_str().into() });
-    let room_probe: Vec<StoreQuery> =
-        room_contacts(identities).into_iter().flat_map(correspondence_probe).collect();
+    let rooms: BTreeSet<String> = identities.keys().cloned().collect();
+    let room_senders = senders_to(context, &rooms).await?;
+    let erasure =
+        AccountErasure { context, search: RelayedSearch { person, identities }, rooms, room_senders };
     let mut walk = EntityWalk::new(context, WalkTarget::Accounts, scope);
     let mut searched = 0;
     while let Some(page) = walk.next_page().await? {
-        if !room_probe.is_empty() {
-            for account in context.filter_with_rows(page.clone(), &room_probe).await? {
-                let targets = find_relayed(context, &account, person, identities).await?;
-                if !targets.is_empty() {
-                    erase_from(context, &account, person, targets).await?;
-                }
-            }
+        for batch in page.chunks(CONCURRENT_ACCOUNT_CHANGES_MAX) {
+            try_join_all(batch.iter().map(|account| erasure.erase(account))).await?;
         }
         searched += page.len();
-        for account in context.filter_with_rows(page.clone(), &partner_probe).await? {
-            erase_from(context, &account, person, vec![DeletionTarget::Chat(person.to_string())]).await?;
-        }
-        for account in context.filter_with_rows(page, &[StoreQuery::LogOpen { limit: 1 }]).await? {
-            if !notified_addresses(context, &account, person).await?.is_empty() {
-                erase_at(context, &account, person).await?;
-            }
-        }
         caller.report_progress(format!("searched {searched} accounts"));
     }
     Ok(())
 }
 
-/// The queries that find a row if an account may have messages with this address. Without one, any message counts.
-fn correspondence_probe(contact: Option<Box<str>>) -> Vec<StoreQuery> {
-    // A waiting message that is not archived has no contact, but the account remembers its sender.
-    let sender = contact.clone().map(|key| StoreQuery::Record { collection: SEEN, key });
-    let last =
-        StoreQuery::LogBetween { contact, after: LogId(0), before: LogId::END, is_backward: true, limit: 1 };
-    sender.into_iter().chain([last]).collect()
+struct AccountErasure<'a> {
+    context: &'a AdminContext,
+    search: RelayedSearch<'a>,
+    /// The addresses of the person's rooms.
+    rooms: BTreeSet<String>,
+    /// Those who have sent anything to one of these rooms. `None` if that is not known.
+    room_senders: Option<BTreeSet<String>>,
 }
 
-/// The contacts under which an account's log has the messages with these rooms. `None` stands for the whole log.
-fn room_contacts(identities: &RoomIdentities) -> Vec<Option<Box<str>>> {
-    if identities.len() > ROOM_LOOKUPS_MAX {
-        return vec![None];
+/// The signs that an account has something of the person.
+struct AccountTraces {
+    /// True if it has the person as a contact, or a chat with them.
+    is_partner: bool,
+    /// Its records of what rooms have passed on for the person.
+    authors: Vec<RelayedAuthor>,
+    /// True if it may have messages with the person's rooms.
+    has_room_chats: bool,
+    /// True if messages wait in its log, which may be notifications of the person's items.
+    has_waiting: bool,
+}
+
+impl AccountErasure<'_> {
+    /// Reads an account with one request, whose cost does not grow with the number of the person's rooms.
+    async fn probe(&self, account: &EntityKey) -> OperationResult<AccountTraces> {
+        let person = self.search.person;
+        let record = |collection| StoreQuery::Record { collection, key: person.as_str().into() };
+        let contact = Some(contact(&person.to_jid()));
+        let mut queries = vec![
+            // A waiting message that is not archived has no contact, but the account remembers its sender.
+            record(SEEN),
+            record(ROSTER),
+            StoreQuery::LogBetween {
+                contact,
+                after: LogId(0),
+                before: LogId::END,
+                is_backward: true,
+                limit: 1,
+            },
+            RelayedAuthor::query(person, ROWS_MAX),
+            StoreQuery::LogOpen { limit: 1 },
+        ];
+        let room_probe = RoomProbe::new(self.context, &self.rooms);
+        if let Some(senders) = room_probe.query() {
+            queries.extend([import_state_query(account), senders]);
+        }
+        let results = self.context.read_with_retry(account, queries).await?;
+        let Some((partner, [authors, QueryResult::Log(waiting), rest @ ..])) = results.split_at_checked(3)
+        else {
+            return Err(ControlError::failed());
+        };
+        let has_waiting = !waiting.is_empty();
+        let (is_imported, rooms) = match rest {
+            [QueryResult::Record(import), rooms @ ..] => (import.is_some(), rooms),
+            // Without rooms, an import matters only for offline messages.
+            _ => (
+                has_waiting
+                    && self.context.read_record(account, import_state_query(account)).await?.is_some(),
+                rest,
+            ),
+        };
+        let is_partner = has_rows(partner)
+            || has_waiting
+                && is_imported
+                && waiting_peers(self.context, account).await?.contains(person.as_str());
+        let is_sender =
+            self.room_senders.as_ref().is_none_or(|senders| senders.contains(account.jid().as_str()));
+        let has_room_chats = is_sender || room_probe.is_positive(rooms, is_imported);
+        Ok(AccountTraces { is_partner, authors: RelayedAuthor::read(authors), has_room_chats, has_waiting })
     }
-    identities.keys().filter_map(|room| Jid::parse(room).ok()).map(|room| Some(contact(&room))).collect()
+
+    async fn erase(&self, account: &EntityKey) -> OperationResult<()> {
+        let traces = self.probe(account).await?;
+        let (context, person) = (self.context, self.search.person);
+        if traces.has_room_chats || !traces.authors.is_empty() {
+            let mut relayed = RelayedMessages::default();
+            for entry in read_room_chats(context, account, &self.rooms, &traces.authors).await? {
+                relayed.add(&self.search, entry);
+            }
+            let targets = relayed.into_targets(context).await?;
+            if !traces.authors.is_empty() || !targets.is_empty() {
+                erase_from(context, account, person, targets).await?;
+            }
+        }
+        if traces.is_partner {
+            erase_from(context, account, person, vec![DeletionTarget::Chat(person.to_string())]).await?;
+        }
+        if traces.has_waiting && !notified_addresses(context, account, person).await?.is_empty() {
+            erase_at(context, account, person).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Deletes these messages, and then the account's other records of the person.
@@ -82,44 +151,13 @@ async fn erase_from(
     person: &BareJid,
     targets: Vec<DeletionTarget>,
 ) -> OperationResult<()> {
-    for target in targets {
-        match context.send_request(account.jid(), DeleteArchived { target }).await {
-            // The account may have been removed meanwhile.
-            Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-    }
+    delete_messages(context, account, targets).await?;
     erase_at(context, account, person).await
 }
 
-/// Finds what rooms have passed between an account and the person.
-async fn find_relayed(
-    context: &AdminContext,
-    account: &EntityKey,
-    person: &BareJid,
-    identities: &RoomIdentities,
-) -> OperationResult<Vec<DeletionTarget>> {
-    let queries = vec![ArchiveIds::query(account), StoreQuery::LogOpen { limit: ROWS_MAX }];
-    let results = context.read_with_retry(account, queries).await?;
-    let [QueryResult::Record(key), QueryResult::Log(waiting)] = &results[..] else {
-        return Err(ControlError::failed());
-    };
-    let mut relayed = RelayedMessages::new(person, identities, ArchiveIds::from_record(key.as_ref()));
-    relayed.add_rows(waiting);
-    for contact in room_contacts(identities) {
-        let mut pages = LogPages::new(context, account, contact);
-        while let Some(rows) = pages.next_page().await? {
-            relayed.add_rows(&rows);
-        }
-    }
-    relayed.into_targets(context).await
-}
-
 /// Collects the entries of an account's log that rooms have passed from or to the person.
-struct RelayedMessages<'a> {
-    person: &'a BareJid,
-    identities: &'a RoomIdentities,
-    ids: ArchiveIds,
+#[derive(Default)]
+struct RelayedMessages {
     /// The archive ids of the invitations and declines.
     invitations: Vec<String>,
     /// The private chats in the person's rooms, by the occupant's address.
@@ -131,42 +169,38 @@ struct RelayedMessages<'a> {
 struct PrivateChat {
     /// When the person last wrote under this nickname, in the room or in this chat. `None` if they never did.
     last_use: Option<u64>,
-    /// The archive id and the time of each message to the nickname.
-    sent: Vec<(String, u64)>,
-    /// The archive ids of the messages that have the person's occupant id.
+    /// The archive id and the time of each message to the nickname, and of each imported one from it that has no
+    /// occupant id.
+    by_nickname: Vec<(String, u64)>,
+    /// The archive ids of the messages that the person has written.
     received: Vec<String>,
     /// True if a message has another occupant id.
     has_other_author: bool,
 }
 
-impl<'a> RelayedMessages<'a> {
-    fn new(person: &'a BareJid, identities: &'a RoomIdentities, ids: ArchiveIds) -> Self {
-        Self { person, identities, ids, invitations: Vec::new(), chats: BTreeMap::new() }
-    }
-
-    fn add_rows(&mut self, rows: &[LogRow]) {
-        for row in rows {
-            let Ok(entry) = LogEntry::from_row(row) else { continue };
-            let Some(peer) = entry.peer() else { continue };
-            let Some(identity) = self.identities.get(peer.bare()) else { continue };
-            if peer.is_bare() {
-                if is_invitation_of(&entry.stanza, self.person, identity) {
-                    self.invitations.push(self.ids.id_for(row));
-                }
-                continue;
+impl RelayedMessages {
+    fn add(&mut self, search: &RelayedSearch<'_>, RoomChatEntry { id, entry, .. }: RoomChatEntry) {
+        let Some(peer) = entry.peer() else { return };
+        let is_received = matches!(entry.direction, EntryDirection::In(_));
+        if peer.is_bare() {
+            if search.is_by_person(&entry) || !is_received && search.is_invitation_of_person(&entry) {
+                self.invitations.push(id);
             }
-            let chat = self.chats.entry(peer.to_string()).or_default();
+            return;
+        }
+        let chat = self.chats.entry(peer.to_string()).or_default();
+        if let Some(identity) = search.identities.get(peer.bare()) {
             chat.last_use = chat.last_use.max(identity.addresses.get(peer.as_str()).copied());
-            if !matches!(entry.direction, EntryDirection::In(_)) {
-                chat.sent.push((self.ids.id_for(row), entry.at));
-            } else if let Some(author) = entry.stanza.child("occupant-id", ns::OCCUPANT_ID) {
-                if author.attribute("id") == Some(&identity.occupant_id) {
-                    chat.received.push(self.ids.id_for(row));
-                    chat.last_use = chat.last_use.max(Some(entry.at));
-                } else {
-                    chat.has_other_author = true;
-                }
-            }
+        }
+        if !is_received {
+            chat.by_nickname.push((id, entry.at));
+        } else if search.is_by_person(&entry) {
+            chat.received.push(id);
+            chat.last_use = chat.last_use.max(Some(entry.at));
+        } else if entry.stanza.has_child("occupant-id", ns::OCCUPANT_ID) {
+            chat.has_other_author = true;
+        } else if entry.alias.is_some() {
+            chat.by_nickname.push((id, entry.at));
         }
     }
 
@@ -176,7 +210,7 @@ impl<'a> RelayedMessages<'a> {
         for (with, chat) in self.chats {
             let (Some(last_use), Ok(address)) = (chat.last_use, FullJid::parse(&with)) else { continue };
             let (earlier, later): (Vec<_>, Vec<_>) =
-                chat.sent.into_iter().partition(|(_, at)| *at <= last_use);
+                chat.by_nickname.into_iter().partition(|(_, at)| *at <= last_use);
             let mut ids = chat.received;
             if !chat.has_other_author {
                 if later.is_empty() || !has_later_holder(context, &address, last_use).await? {
@@ -189,15 +223,4 @@ impl<'a> RelayedMessages<'a> {
         }
         Ok(targets)
     }
-}
-
-/// True for a mediated invitation or decline (XEP-0045 7.8.2) from the person, or to the person.
-fn is_invitation_of(message: &Stanza, person: &BareJid, identity: &RoomIdentity) -> bool {
-    let Some(x) = message.child("x", ns::MUC_USER) else { return false };
-    let is_person = |address: &str| {
-        identity.addresses.contains_key(address)
-            || Jid::parse(address).is_ok_and(|jid| jid.bare() == person.as_str())
-    };
-    let mut invitations = x.children().filter(|child| matches!(child.name(), "invite" | "decline"));
-    invitations.any(|child| child.attribute("from").or_else(|| child.attribute("to")).is_some_and(is_person))
 }

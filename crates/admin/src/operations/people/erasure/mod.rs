@@ -1,7 +1,7 @@
 //! Removes what a person has left outside their account, for `user.remove`.
 //!
 //! Nothing records the progress of an erasure. Each step finds its work in the store, and erases last what it finds the
-//! work by. So a repetition completes an interrupted erasure.
+//! work by. So a repetition completes an interrupted erasure, also that by a [clean-up](super::cleanups).
 
 mod accounts;
 pub(super) mod invitations;
@@ -14,17 +14,22 @@ use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
 use stentor_entity_core::delivery::entry::LogEntry;
-use stentor_entity_core::protocol::accounts::{DisableAccount, RecordErasure};
+use stentor_entity_core::protocol::accounts::{DisableAccount, RecordErasure, RemoveFormerUser};
 use stentor_http::{BucketError, UploadAdminError};
+use stentor_jobs::cleanups::{CleanupTask, PendingCleanup};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
+use super::cleanups::can_defer_search;
+use super::relayed_messages;
 use crate::cli::plural;
 use crate::limits::{WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
 use crate::log_pages::LogPages;
 use crate::operations::messages::files;
 use crate::operations::moderation::reports::{self, ReportEntry};
 use crate::operations::shared::authored_messages::rooms_of;
+use crate::operations::shared::imported_people::is_former_user;
+use crate::operations::shared::mutes;
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
 /// Disables the account, so that it writes nothing more, and retracts its messages in all rooms that the caller may
@@ -43,6 +48,19 @@ pub(super) async fn remove_room_messages(
     wait_for_outbox(context, account).await?;
     let rooms = rooms_of(context, caller, scope.as_deref(), account).await?;
     rooms::retract_messages(context, &rooms, account).await
+}
+
+/// Removes a name without an account if it is that of a former user of an old server, so that it can be erased like any
+/// removed account.
+pub(super) async fn remove_former_user(
+    context: &AdminContext,
+    caller: &Caller,
+    name: &BareJid,
+) -> OperationResult<()> {
+    if is_former_user(context, context.scope(None, caller)?.as_deref(), name).await? {
+        context.send_request(name, RemoveFormerUser {}).await?;
+    }
+    Ok(())
 }
 
 /// Checks that this member can [erase](erase_everywhere) an account, before the account is removed.
@@ -65,19 +83,39 @@ pub(super) async fn erase_everywhere(
     let scope = scope.as_deref();
     let name = person.local().unwrap_or_default().to_owned();
     context.send_request(&person.to_domain(), RecordErasure { name }).await?;
+    let mut warnings = Vec::new();
+    if can_defer_search(context, scope).await? {
+        let cleanup = PendingCleanup::new(scope, CleanupTask::Erasure { person: person.to_string() });
+        context.add_cleanup(&cleanup).await?;
+        warnings.push(format!(
+            "the clean-up {} erases the person from rooms, nodes and other accounts in the background",
+            cleanup.id
+        ));
+    } else {
+        erase_traces(context, caller, scope, person).await?;
+    }
+    mutes::erase_person(context, scope, person).await?;
+    warnings.extend(erase_files(context, person).await?.as_ref().map(kept_versions_warning));
+    // This comes last, because only the attempt that dismisses a report can name it.
+    warnings.extend(ended_reports_warning(&reports::dismiss_involving(context, person, scope).await?));
+    Ok(warnings)
+}
+
+/// Searches the rooms, nodes and accounts of a host, or of all hosts, and erases the person there.
+pub(super) async fn erase_traces(
+    context: &AdminContext,
+    caller: &Caller,
+    scope: Option<&str>,
+    person: &BareJid,
+) -> OperationResult<()> {
     let rooms = rooms_of(context, caller, scope, person).await?;
     // The person's nicknames are known only until the rooms are erased, so the accounts come first.
-    let identities = rooms::identities(context, &rooms, person).await?;
+    let identities = relayed_messages::identities(context, &rooms, person).await?;
     rooms::retract_messages(context, &rooms, person).await?;
     // The nodes' last notifications reach the accounts before these are searched.
     nodes::erase_from_all(context, caller, scope, person).await?;
     accounts::erase_from_all(context, caller, scope, person, &identities).await?;
-    rooms::erase_from(context, &rooms, person).await?;
-    let mut warnings =
-        Vec::from_iter(erase_files(context, person).await?.as_ref().map(kept_versions_warning));
-    // This comes last, because only the attempt that dismisses a report can name it.
-    warnings.extend(ended_reports_warning(&reports::dismiss_involving(context, person, scope).await?));
-    Ok(warnings)
+    rooms::erase_from(context, &rooms, person).await
 }
 
 fn kept_versions_warning(refusal: &BucketError) -> String {

@@ -1,62 +1,22 @@
 //! The rooms' part of an erasure.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
-use stentor_engine::EntityKey;
-use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+use stentor_entity_core::admin_tasks::purge::PurgeCommand;
 use stentor_entity_core::delivery::entry::LogEntry;
-use stentor_transfer::ExportCursor;
+use stentor_entity_core::delivery::{SEEN, SENDERS_MAX};
+use stentor_entity_core::state::stored::ROWS_MAX;
 use stentor_xmpp::{BareJid, FullJid};
 
 use super::erase_at;
 use crate::inputs::RoomJid;
-use crate::limits::WALK_PAGE_SIZE;
+use crate::limits::{RETRACTIONS_MAX, WALK_PAGE_SIZE};
 use crate::log_pages::LogPages;
 use crate::operations::messages::rooms::ShowRoom;
-use crate::operations::shared::authored_messages::{message_page, purge_messages};
-use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
-
-/// How a person appears in a room. What the room passes on to other accounts does not have the person's own address.
-pub(super) struct RoomIdentity {
-    /// The id of XEP-0421.
-    pub occupant_id: String,
-    /// The addresses in the room, `room@service/nickname`, from which the person has written, each with the time of its
-    /// last message.
-    pub addresses: BTreeMap<String, u64>,
-}
-
-/// A person's identities, by the address of the room.
-pub(super) type RoomIdentities = BTreeMap<String, RoomIdentity>;
-
-/// The person's identity in each of these rooms that still exists.
-pub(super) async fn identities(
-    context: &AdminContext,
-    rooms: &[EntityKey],
-    person: &BareJid,
-) -> OperationResult<RoomIdentities> {
-    let mut all = RoomIdentities::new();
-    for room in rooms {
-        let command = AdminCommand::OccupantId(person.to_string());
-        let Some(occupant_id) = context.run_task(room, command).await? else { continue };
-        let mut addresses = BTreeMap::new();
-        let mut next = Some(ExportCursor::default());
-        while let Some(cursor) = next {
-            let (messages, following) = message_page(context, room, person, &cursor).await?;
-            for (_, message) in messages {
-                if let Some(from) = message.stanza.from()
-                    && !from.is_bare()
-                {
-                    let last = addresses.entry(from.to_string()).or_insert(message.at);
-                    *last = message.at.max(*last);
-                }
-            }
-            next = following;
-        }
-        all.insert(room.jid().to_string(), RoomIdentity { occupant_id, addresses });
-    }
-    Ok(all)
-}
+use crate::operations::shared::authored_messages::purge_batches;
+use crate::{AdminContext, Caller, ControlError, ControlErrorKind, Operation, OperationResult};
 
 /// True if somebody has written under this address in a room after the time `since`, or is in the room under it now. The
 /// room keeps no other record of who has had a nickname.
@@ -87,14 +47,43 @@ pub(super) async fn has_later_holder(
     Ok(false)
 }
 
+/// The addresses that have sent anything to these rooms, apart from imported messages. `None` if a room may have
+/// forgotten some.
+pub(super) async fn senders_to(
+    context: &AdminContext,
+    rooms: &BTreeSet<String>,
+) -> OperationResult<Option<BTreeSet<String>>> {
+    let mut senders = BTreeSet::new();
+    for room in rooms.iter().filter_map(|room| BareJid::parse(room).ok()) {
+        // A host that keeps no messages does not use reliable delivery.
+        let is_kept = context.hosts().room_service_host(room.domain()).is_some_and(|host| host.keep);
+        let query = StoreQuery::Records { collection: SEEN, after: None, limit: ROWS_MAX };
+        let results = context.read_with_retry(&EntityKey::Room(room), vec![query]).await?;
+        let [QueryResult::Records(records)] = &results[..] else { return Err(ControlError::failed()) };
+        // A full list loses a tenth, and an erasure takes single senders out of it.
+        if !is_kept || records.len() >= SENDERS_MAX / 2 {
+            return Ok(None);
+        }
+        senders.extend(records.iter().map(|record| record.key.to_string()));
+    }
+    Ok(Some(senders))
+}
+
 /// Replaces the person's messages by tombstones, and announces the last ones, so that apps remove them too.
 pub(super) async fn retract_messages(
     context: &AdminContext,
     rooms: &[EntityKey],
     person: &BareJid,
 ) -> OperationResult<()> {
+    let command = PurgeCommand {
+        sender: person.to_string(),
+        since: 0,
+        before: None,
+        retractions: RETRACTIONS_MAX,
+        is_dry: false,
+    };
     for page in rooms.chunks(WALK_PAGE_SIZE) {
-        try_join_all(page.iter().map(|room| purge_messages(context, room, person, 0, false))).await?;
+        try_join_all(page.iter().map(|room| purge_batches(context, room, command.clone()))).await?;
     }
     Ok(())
 }

@@ -4,9 +4,9 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::current::{CurrentPeople, CurrentPerson};
 use crate::cli::{CliError, CliSession, write};
 use crate::inputs::DomainInput;
+use crate::operations::people::table_plan::{CurrentPeople, CurrentPerson};
 use crate::operations::shared::group_names::GroupLookup;
 use crate::spreadsheet::{BYTE_ORDER_MARK, csv_lines, is_formula_error};
 use crate::{

@@ -4,25 +4,24 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::apply::apply;
-use super::current::CurrentPeople;
-use super::plan::{SheetOptions, SheetPlan};
+use super::address::address;
 use super::report::{SheetPerson, SheetReport};
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession};
-use crate::inputs::{DomainInput, TextFile};
+use crate::inputs::{DomainInput, InputFile};
 use crate::limits::SHEET_PEOPLE_MAX;
 use crate::operations::people::invitations::{DAYS_MAX, check_days};
+use crate::operations::people::table_plan::{AddressedRow, CurrentPeople, TableMode, TablePlan};
 use crate::operations::shared::account_sheet::{AccountSheet, SheetKind};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 /// The default number of days for which the invitations of an import are valid. Paper takes time to reach people.
 pub const DEFAULT_DAYS: u16 = 30;
 
-/// Make a CSV file the list of a domain's people, after a preview
+/// Make a spreadsheet the list of a domain's people, after a preview
 ///
 /// The file needs a header row with the column `Username` or `Name`. The columns `Groups` and `Password` are
 /// optional. People get the names and groups of their rows, and new people without a password get an invitation.
@@ -31,9 +30,9 @@ pub const DEFAULT_DAYS: u16 = 30;
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ImportSheet {
-    /// The CSV file
+    /// The .xlsx, .ods or CSV file
     #[schemars(example = &"Name,Groups\nJuliet Capulet,Class 5a\n")]
-    pub file: TextFile,
+    pub file: InputFile,
     /// The domain of the people [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -85,24 +84,18 @@ impl Operation for ImportSheet {
         let Self { file, host, disable_missing, enable_listed, days, apply: code, .. } = self;
         let host = context.scope(host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         context.require_open(&host)?;
-        let sheet =
-            tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text, SheetKind::People)).await;
-        let sheet = sheet.map_err(ControlError::unexpected)?.map_err(ControlError::refused)?;
+        let sheet = AccountSheet::read(file, SheetKind::People, &host).await?;
         if sheet.rows.is_empty() {
             return Err(ControlError::refused("the file has no people below its header"));
         } else if sheet.rows.len() > SHEET_PEOPLE_MAX {
             return Err(ControlError::refused(format!("the file has more than {SHEET_PEOPLE_MAX} people")));
         }
         let current = CurrentPeople::read(context, &host).await?;
-        let plan = SheetPlan::new(
-            context,
-            caller,
-            &current,
-            &sheet,
-            SheetOptions { disable_missing, enable_listed },
-        )
-        .await?;
-        let mut report = plan.report(&current)?;
+        let rows: Vec<AddressedRow<'_>> =
+            sheet.rows.iter().map(|row| AddressedRow { row, jid: address(&current, row) }).collect();
+        let mode = TableMode::List { has_groups: sheet.has_groups, disable_missing, enable_listed, days };
+        let plan = TablePlan::new(context, caller, &current, &rows, mode).await?;
+        let mut report = plan.report(&sheet)?;
         let Some(code) = code else { return Ok(report) };
         if report.bad_rows > 0 {
             return Err(ControlError::conflict(
@@ -116,10 +109,10 @@ impl Operation for ImportSheet {
                  check a new preview",
             ));
         }
-        apply(context, caller, &current, &plan, days).await.map_err(|error| {
+        plan.apply(context, caller).await.map_err(|error| {
             let message =
                 format!("the import has stopped halfway: {error}. Import the file again to finish it");
-            ControlError { message, ..error }
+            error.with_message(message)
         })?;
         report.is_applied = true;
         Ok(report)
@@ -163,11 +156,12 @@ impl Operation for ImportSheet {
         lines
     }
 
+    fn failure(&self, report: &SheetReport) -> Option<ControlError> {
+        (report.bad_rows > 0).then(|| ControlError::refused("nothing was changed; correct the bad rows"))
+    }
+
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.file.read()?;
-        match cli_session.call_and_print(&self)?.bad_rows {
-            0 => Ok(()),
-            _ => Err(CliError::new(ControlErrorKind::Refused, "nothing was changed; correct the bad rows")),
-        }
+        cli_session.call_and_print(&self).map(drop)
     }
 }

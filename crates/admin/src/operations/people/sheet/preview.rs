@@ -2,16 +2,16 @@
 
 use std::collections::HashMap;
 
-use super::current::{CurrentPeople, CurrentPerson};
-use super::plan::SheetPlan;
 use super::report::{SheetMove, SheetNewcomer, SheetPerson, SheetRename, SheetReport};
 use crate::OperationResult;
 use crate::limits::BAD_ROWS_MAX;
-use crate::operations::shared::consequences::{ConsequenceKind, warnings_of};
+use crate::operations::people::table_plan::{CurrentPerson, TablePlan};
+use crate::operations::shared::account_sheet::AccountSheet;
+use crate::people_plan::{ConsequenceKind, warnings_of};
 
-impl SheetPlan<'_> {
-    fn group_name(&self, current: &CurrentPeople, id: &str) -> String {
-        let stored = current.groups.get(id).map(|head| &head.name);
+impl TablePlan<'_> {
+    fn group_name(&self, id: &str) -> String {
+        let stored = self.current.groups.get(id).map(|head| &head.name);
         stored.or(self.new_groups.get(id)).cloned().unwrap_or_default()
     }
 
@@ -27,14 +27,28 @@ impl SheetPlan<'_> {
     }
 
     /// The plan as its preview.
-    pub(super) fn report(&self, current: &CurrentPeople) -> OperationResult<SheetReport> {
+    pub(super) fn report(&self, sheet: &AccountSheet) -> OperationResult<SheetReport> {
+        let mut warnings = sheet.warnings.clone();
+        if !sheet.ignored.is_empty() {
+            warnings.push(format!(
+                "these columns are not used: {}. The known ones are Username, Name, First name, Last name, Groups and \
+                 Password",
+                sheet.ignored.join(", ")
+            ));
+        }
         let mut report = SheetReport {
-            host: current.host.to_string(),
+            host: self.current.host.to_string(),
             new_groups: self.new_groups.values().cloned().collect(),
-            unchanged: self.unchanged,
+            unchanged: self.unchanged.len() as u64,
             consequences: self.consequences.clone(),
             // A terminal shows the last lines.
-            warnings: [self.warnings.clone(), warnings_of(&self.consequences)].concat(),
+            warnings: [
+                warnings,
+                self.row_warnings.clone(),
+                self.warnings.clone(),
+                warnings_of(&self.consequences),
+            ]
+            .concat(),
             bad_rows: self.bad.len() as u64,
             bad: self.bad.iter().take(BAD_ROWS_MAX).cloned().collect(),
             ..SheetReport::default()
@@ -45,7 +59,7 @@ impl SheetPlan<'_> {
             name,
             consequences: consequences.get(jid).cloned().unwrap_or_default(),
         };
-        let name_of = |id: &String| self.group_name(current, id);
+        let name_of = |id: &String| self.group_name(id);
         for listed in &self.changed {
             let person = person_at(listed.jid.as_str(), listed.name());
             let is_invited = self.is_invited(listed);

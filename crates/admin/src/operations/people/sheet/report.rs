@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::operations::people::account_rows::BadRow;
-use crate::operations::shared::consequences::{Consequence, ConsequenceKind};
+use crate::people_plan::{Consequence, ConsequenceKind};
 use crate::{ControlError, OperationResult};
 
 /// The changes that a spreadsheet makes to the list of people. No list of people in it is shortened.

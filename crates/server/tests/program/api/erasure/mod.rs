@@ -18,7 +18,7 @@ use stentor_testkit::mock_service::MockService;
 use stentor_testkit::process::poll_until;
 use story::{LEFT_ROOM, PERSON, TICKET};
 
-const MANUAL: &str = include_str!("../../../../../../docs/accounts.md");
+const MANUAL: &str = include_str!("../../../../../../docs/erasure.md");
 const WEB: &[(&str, &str)] =
     &[("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"), ("STENTOR__WEB__PROXIES", "['127.0.0.1']")];
 
@@ -77,7 +77,7 @@ const NOT_EXPORTED: &[(&str, &str)] =
 type Exception = (&'static str, fn(&StoredRow) -> bool);
 
 const EXCEPTIONS: &[Exception] = &[
-    ("the audit log", |row| row.owner.starts_with("+admin@")),
+    ("the audit log", |row| row.owner.starts_with("+admin@") && !row.key.starts_with("muted ")),
     ("the username", |row| {
         let is_own = row.owner == PERSON && ["", "seen", "resting"].contains(&&*row.collection);
         let is_at_service = row.owner.ends_with("pubsub.example.org") && row.collection == "seen";
@@ -161,6 +161,9 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
 
     let transcript = |api: &ApiFixture| api.call("room.history", json!({ "room": TICKET }));
     let before = transcript(&api);
+    for room in [None, Some(LEFT_ROOM)] {
+        api.call("user.mute", json!({ "jid": PERSON, "until": "1d", "room": room }));
+    }
     let api = erase(api);
     assert_none("the marker survives", || {
         let mut rows = marked_rows(&api);
