@@ -53,9 +53,14 @@ let answers;
 
 // Has the operator run `stentor` with these words. Gives back what it printed, which is JSON; whoever runs the story writes it to
 // the standard input.
-export async function operate(...words) {
+export const operate = (...words) => request(`stentor ${words.join(" ")}`);
+
+// Has the server killed, if it still runs, and started again.
+export const restart = () => request("restart");
+
+async function request(line) {
   answers ??= createInterface({ input: process.stdin })[Symbol.asyncIterator]();
-  console.log(`stentor ${words.join(" ")}`);
+  console.log(line);
   const { value } = await answers.next();
-  return JSON.parse(value);
+  return JSON.parse(value || "null");
 }

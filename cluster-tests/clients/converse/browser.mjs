@@ -17,7 +17,7 @@ export async function blank(context) {
     args: [
       "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-component-update",
       // Nothing leaves this machine.
-      "--host-resolver-rules=MAP * ~NOTFOUND,EXCLUDE 127.*",
+      "--host-resolver-rules=MAP localhost 127.0.0.1,MAP * ~NOTFOUND,EXCLUDE 127.*",
     ],
   });
   context ??= await browser.createBrowserContext();

@@ -97,11 +97,18 @@ async function story(step) {
     chooser.files = chosen.files;
     chooser.dispatchEvent(new Event("change"));
   }, bytes);
-  await choose([...Buffer.from("пароль")]);
-  await page.waitForFunction(() => document.querySelector("textarea").value === "пароль");
-  await choose([0xef, 0xe0, 0xf0, 0xee, 0xeb, 0xfc]);
-  await page.waitForFunction(() => document.querySelector("textarea").value === "" && document.body.innerText.includes("Save it as UTF-8"));
-  step("a table in Windows-1251 is refused, and not guessed");
+  await choose([0xd0, 0xcf, 0x11, 0xe0, 0xa1, 0xb1, 0x1a, 0xe1]);
+  await page.waitForSelector(".chooser p:not([hidden])");
+  await press(page, "Preview the changes");
+  await shows(page, ".notice.bad", "old format .xls");
+  await page.click(".chooser button");
+  await page.waitForSelector("textarea:not([hidden])");
+  await choose([...Buffer.from("Name\r\n"), 0xc8, 0xe2, 0xe0, 0xed, 0x20, 0xcf, 0xe5, 0xf2, 0xf0, 0xee, 0xe2]);
+  await page.waitForSelector(".chooser p:not([hidden])");
+  await fits(page, "attached-file");
+  await press(page, "Preview the changes");
+  await shows(page, "td", "Иван Петров");
+  step("the server reads the bytes of a chosen file, here in Windows-1251");
 
   for (const name of await page.$$eval("nav a", (links) => links.map((one) => one.textContent))) {
     await press(page, name);

@@ -65,7 +65,7 @@ async function story(step) {
   await enter(page, cousins);
   await sees(page, "cousins1");
   await Promise.all([page.waitForNavigation(), operate("user", "disable", alice)]);
-  await page.waitForSelector("#converse-login .alert-danger");
+  await page.waitForSelector("#converse-login .alert-info:not(.d-none)");
   await operate("user", "enable", alice);
   await logIn(page, alice, password);
   for (const room of [family, cousins]) {

@@ -87,7 +87,7 @@ async function chores(page, step) {
   await fits(page, "files");
   await press(page, "Accounts");
   await press(page, juliet);
-  assert.match(await download(page, "Export all data"), /^attachment.*<user name='juliet'>/s);
+  assert.match(await download(page, "Export all data"), /^attachment.*account\.zip.*PK.*details\.json.*files\/.*export\.xml/s);
   await press(page, "Contacts");
   await shows(page, "td", `romeo@${domain}`);
   await fits(page, "contacts");
@@ -97,7 +97,7 @@ async function chores(page, step) {
   step("the disk, one person's data, and a forgotten password");
 
   await press(page, "Accounts");
-  await press(page, "Import CSV");
+  await press(page, "Import a list");
   const rows = Array.from({ length: 30 }, (_, number) => `clerk${number},${password},${number === 7 ? "Zoë Müller" : `Clerk ${number}`}`);
   const invited = [`,,${MARKUP} Peter,Kitchen`, ",,Anna Lee,Kitchen", ",,Li Wei,"];
   const table = (...more) => ({ file: ["username,password,name,groups", ...rows, ...invited, ...more].join("\n") });
@@ -199,7 +199,7 @@ async function own(page, step) {
   await press(page, "Change the password");
   await shows(page, "#news", "Your password is changed");
   await fits(page, "own");
-  assert.match(await download(page, "Download your data"), /^attachment.*<user name='juliet'>.*&lt;b&gt;Capulet/s);
+  assert.match(await download(page, "Download your data"), /^attachment.*account\.zip.*PK.*details\.json.*export\.xml/s);
   assert.deepEqual(page.said.filter((line) => /^error: |Content.Security.Policy/.test(line)), []);
   step("Juliet has a picture, a new password, and her data");
 

@@ -120,8 +120,8 @@ async function logIn(person, hasRoom = false) {
 async function importList() {
   writeFileSync(`${folder}/school.csv`, school.csv);
   await press(admin, "Accounts");
-  await press(admin, "Import CSV");
-  await (await admin.$("[aria-label='CSV file']")).uploadFile(`${folder}/school.csv`);
+  await press(admin, "Import a list");
+  await (await admin.$("[type=file]")).uploadFile(`${folder}/school.csv`);
   await admin.waitForFunction(() => document.querySelector("textarea").value);
   await fits(admin, "import");
   await timed("Preview the changes");
