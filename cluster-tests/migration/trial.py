@@ -1,7 +1,8 @@
 """Moves from Prosody and ejabberd to Stentor, and compares what clients see before and after.
 
 The arguments are the parts to run, by default all: the names in PEERS, the same behind `live-`, `mysql-tls`,
-`recipe-mnesia`, `recipe-postgresql`, `to-prosody`, `to-ejabberd`, `memory` and `compressed-memory`.
+`markers-prosody`, `markers-ejabberd`, `recipe-mnesia`, `recipe-postgresql`, `to-prosody`, `to-ejabberd`, `memory` and
+`compressed-memory`.
 `memory=100000,1000000` names the sizes of the archives whose import is measured. So does `compressed-memory=…`.
 """
 
@@ -22,6 +23,7 @@ import recipe
 import story
 from leaving import leave
 from live import move_live
+from markers import check_markers
 from recipe_servers import DebianEjabberd, NewestEjabberd
 from servers import DOMAIN, Ejabberd, MariaDb, Prosody, Stentor, make_certificate, mariadb, postgresql
 
@@ -195,7 +197,7 @@ def memory(folder, part, make_source, default_sizes):
 def main():
     logging.disable(logging.WARNING)
     every = [*PEERS, *(f"live-{name}" for name in PEERS), "mysql-tls", "recipe-mnesia", "recipe-postgresql",
-             "to-prosody", "to-ejabberd", "memory", "compressed-memory"]
+             "markers-prosody", "markers-ejabberd", "to-prosody", "to-ejabberd", "memory", "compressed-memory"]
     parts, failed = sys.argv[1:] or every, 0
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -213,6 +215,8 @@ def main():
                     elif part.startswith("live-"):
                         old = PEERS[part.removeprefix("live-")][0](folder / part, create)
                         move_live(old, Stentor(folder / f"{part}-new"))
+                    elif part.startswith("markers-"):
+                        check_markers(folder, part)
                     elif part == "mysql-tls":
                         check_mysql_tls(folder, create)
                     elif part == "recipe-mnesia":
