@@ -15,13 +15,14 @@ import org.jivesoftware.smack.tcp.XMPPTCPConnectionConfiguration;
 import org.jivesoftware.smackx.pubsub.*;
 import org.jivesoftware.smackx.pubsub.packet.PubSub;
 import org.jivesoftware.smackx.pubsub.provider.SubscriptionProvider;
+import org.jivesoftware.smackx.shim.packet.HeadersExtension;
 import org.jxmpp.jid.BareJid;
 import org.jxmpp.jid.impl.JidCreate;
 import org.jxmpp.jid.parts.Resourcepart;
 
 /**
- * A device as docs/devices.md describes it. The arguments are PORT NAME TOKEN. Each line of the input is an order, and gets a line
- * `result ...`. A message causes a line `item ...`, `repeat ...` or `notice ...`, and a login `login ...`.
+ * A device as docs/devices.md describes it. The arguments are ACCOUNT NAME TOKEN PORT. Each line of the input is an order, and gets a line
+ * `result ...`. A message causes a line `item ...`, `repeat ...`, `gap ...` or `seen ...`, and a login `login ...`.
  */
 public class Device {
     private static final int DEADLINE_MILLISECONDS = 60_000, RETRY_MILLISECONDS = 3_000, POLL_MILLISECONDS = 200;
@@ -34,7 +35,7 @@ public class Device {
     public static void main(String[] arguments) throws Exception {
         // Smack 4.4 cannot parse the end of a subscription (XEP-0060 8.8.4) without this, and would drop the connection.
         ProviderManager.addExtensionProvider("subscription", EventElement.NAMESPACE, new SubscriptionProvider());
-        var device = new Device(Integer.parseInt(arguments[0]), arguments[1], arguments[2]);
+        var device = new Device(arguments[0], arguments[1], arguments[2], Integer.parseInt(arguments[3]));
         new Thread(device::stayConnected).start();
         try (var input = new Scanner(System.in)) {
             while (input.hasNextLine()) {
@@ -50,10 +51,10 @@ public class Device {
         System.exit(0);
     }
 
-    private Device(int port, String name, String token) throws Exception {
+    private Device(String account, String name, String token, int port) throws Exception {
         connection = new XMPPTCPConnection(XMPPTCPConnectionConfiguration.builder()
             .setHostAddress(InetAddress.getByName("127.0.0.1")).setPort(port).setXmppDomain("localhost")
-            .setUsernameAndPassword(name, token).setResource(Resourcepart.from("box")).build());
+            .setUsernameAndPassword(account, token).setResource(Resourcepart.from(name)).build());
         connection.setReplyTimeout(DEADLINE_MILLISECONDS);
         connection.setUseStreamManagement(true);
         connection.setUseStreamManagementResumption(true);
@@ -99,17 +100,28 @@ public class Device {
 
     private void handle(Stanza message) {
         var event = EventElement.from(message);
-        if (event == null) {
-            System.out.println(message.getExtensions().isEmpty() ? "notice empty" : "notice " + message.toXML());
+        var headers = HeadersExtension.from(message);
+        if (event == null && headers != null) {
+            for (var header : headers.getHeaders()) {
+                if (header.getName().equals("Gap-Node")) {
+                    System.out.println("gap " + header.getValue());
+                }
+            }
+        } else if (event == null) {
+            System.out.println(message.getExtensions().isEmpty() ? "seen empty" : "seen " + message.toXML());
         } else if (event.getEvent() instanceof ItemsExtension items) {
             for (var element : items.getItems()) {
+                if (element instanceof RetractItem retraction) {
+                    System.out.println("seen retract " + items.getNode() + " " + retraction.getId());
+                    continue;
+                }
                 var item = (PayloadItem<?>) element;
                 var name = items.getNode() + " " + item.getId();
                 var isNew = handledItems.add(name);
                 System.out.println(isNew ? "item " + name + " " + item.getPayload().toXML() : "repeat " + name);
             }
         } else {
-            System.out.println("notice " + event.getEventType() + " " + event.getEvent().getNode());
+            System.out.println("seen " + event.getEventType() + " " + event.getEvent().getNode());
         }
     }
 

@@ -4,50 +4,78 @@ import contextlib
 import itertools
 import json
 import re
-import sys
-import traceback
+from collections import defaultdict
+from pathlib import Path
 from typing import Any
 
-from backend import Backend
-from bench import FAILURES, ROOT, Bench, run, say
+from bench import ROOT, Bench
 from deployment import wait_for
-from devices import DOWN, UP, Device, Link, compile_device, described
-from installation import Installation
+from devices import Device, compile_device, described
+from product.link import DOWN, UP, Link
+from product.product import PLACES, Product, play, selected
+from product.record import eventually
 
-COMMANDS, POSITIONS = "commands/van-7", "positions/van-7"
+MANUAL = (ROOT / "docs/devices.md").read_text()
+LIBRARIES = ["smack", "xmpp.js"]
+COMMANDS, POSITIONS, ALARMS = "commands/van-7", "positions/van-7", "alarms"
+# The notifications that wait for an account. It is less than the default, to save time.
+QUEUE = 20
 
 
-class Fleet:
+def name_of(item: str) -> str:
+    """The node and the id, by which a device recognises a repeat."""
+    return " ".join(item.split()[:2])
+
+
+class Fleet(Product):
     """The servers, the backend and the devices. Its methods return items as lines of a `Record`."""
 
-    def __init__(self, bench: Bench, ending: contextlib.ExitStack, is_cluster: bool) -> None:
-        self.ending, self.folder = ending, bench.place()
-        run(bench.stentor, "init", "--for", "app", "--folder", self.folder, "localhost")
-        self.backend = Backend(ending, self.folder)
-        self.call, self.events = self.backend.call, self.backend.events
-        self.servers = Installation(bench, ending, self.folder, self.backend.server_port, is_cluster)
-        self.java = compile_device(self.folder, self.folder / "certificates/localhost.crt")
-        self.devices: list[Device] = []
+    def __init__(self, bench: Bench, ending: contextlib.ExitStack, library: str, place: str) -> None:
+        self.offline_messages: defaultdict[str, list[str]] = defaultdict(list)
         self.numbers = itertools.count(1)
+        setup = MANUAL.partition("## Add a van")[0]
+        events = re.findall(r'`("\w+\.\w+")`', setup)
+        changes = {
+            "pubsub = false": "pubsub = true",
+            "events = [": f"events = [{', '.join(events)}, ",
+            "[limits]": f"[limits]\noffline_messages_max = {QUEUE}",
+        }
+        super().__init__(bench, ending, place, changes, doomed="van-7@localhost")
+        if library == "smack":
+            self.program = compile_device(self.folder, self.certificate)
+        else:
+            self.program = self.node(str(Path(__file__).with_name("device.mjs")))
         # The member that will be killed serves both vans, and has their connections.
-        self.victim = self.servers.member_of("van-7@localhost")
         names = (f"van-{number}" for number in itertools.count(8))
         self.other_name = next(name for name in names if self.servers.member_of(f"{name}@localhost") is self.victim)
-        self.survivor = next((member for member in self.servers.members if member is not self.victim), self.victim)
-        self.backend.connect(self.servers.api_ports[self.survivor], self.servers.api_token())
 
-    def start(self, name: str) -> Device:
-        member = self.victim if name.startswith("van-") else self.survivor
+    def note(self, kind: str, data: Any) -> None:
+        match kind:
+            case "item.published":
+                self.events[data.node].lines.append(described(data.node, data.item_id, data.xml))
+            case "notification.outcome":
+                doubt = ", may have arrived" if data.may_have_arrived and data.outcome != "delivered" else ""
+                self.events[f"{data.node} {data.item_id}"].lines.append(f"{data.subscriber} {data.outcome}{doubt}")
+            case "notification.gap":
+                self.events[f"gaps of {data.subscriber}"].lines.append(data.node)
+            case "message.offline":
+                self.offline_messages[data.account].append(data.xml)
+            case _:
+                super().note(kind, data)
+
+    def start(self, account: str, name: str = "box") -> Device:
+        member = self.victim if account.startswith("van-") else self.survivor
         link = Link(self.ending, lambda: self.servers.live(member).server.port)
-        device = Device(self.ending, self.java, link, name, self.backend.login_token(name), self.folder / f"{name}.log")
-        self.devices.append(device)
-        device.log_in()
-        self.events[device.jid].expect("box online")
+        command = [*self.program, account, name, self.backend.login_token(account)]
+        device = Device(self.ending, account, command, link, self.folder)
+        self.clients.append(device)
+        device.start()
+        self.events[device.jid].expect(f"{name} online")
         return device
 
     def add_van(self, name: str, *, only_nodes: bool = False) -> None:
         """Makes the calls with which the manual adds a van."""
-        manual = (ROOT / "docs/devices.md").read_text().replace("van-7", name)
+        manual = MANUAL.replace("van-7", name)
         examples = re.findall(r"^api (\S+) '(.*?)'$", manual, re.MULTILINE | re.DOTALL)
         calls = [(operation, text) for operation, text in examples if name in text and operation != "node.publish"]
         assert [operation for operation, _ in calls] == ["user.add", "node.set", "node.set"], calls
@@ -60,12 +88,26 @@ class Fleet:
     def items(self, node: str, **fields: Any) -> list[str]:
         return [described(node, item.id, item.xml) for item in self.call("node.items", node=node, **fields).entries]
 
-    def command(self, name: str) -> str:
+    def command(self, name: str, node: str = COMMANDS) -> str:
         xml = f"<{name} xmlns='urn:example:fleet'/>"
-        fields = {"from": "hq@localhost", "node": COMMANDS, "xml": xml, "idempotency_key": f"key-{next(self.numbers)}"}
-        item = described(COMMANDS, self.call("node.publish", **fields).id, xml)
-        self.events[COMMANDS].expect(item)
+        fields = {"from": "hq@localhost", "node": node, "xml": xml, "idempotency_key": f"key-{next(self.numbers)}"}
+        item = described(node, self.call("node.publish", **fields).id, xml)
+        self.events[node].expect(item)
         return item
+
+    def retract(self, command: str) -> None:
+        """Sends the manual's request."""
+        [request] = [xml for xml in re.findall(r"<iq .*?</iq>", MANUAL, re.DOTALL) if "<retract " in xml]
+        request = re.sub(r"<item id='.*?'", f"<item id='{command.split()[1]}'", request)
+        self.call("stanza.send", **{"from": "hq@localhost", "xml": request})
+        assert command not in self.items(COMMANDS)
+
+    def expect_outcome(self, outcome: str, *commands: str, subscriber: str = "van-7@localhost") -> None:
+        for command in commands:
+            self.events[name_of(command)].expect(f"{subscriber} {outcome}")
+
+    def connections(self, device: Device) -> int:
+        return sum(session.is_online for session in self.call("session.list", accounts=[device.jid]).entries)
 
     def begin_position(self, van: Device) -> str:
         number = next(self.numbers)
@@ -81,31 +123,23 @@ class Fleet:
         assert self.items(f"positions/{van.name}", limit=1) == [item]
         return item
 
-    def wake_count(self, command: str) -> int:
+    def wake_count(self, command: str, account: str = "van-7@localhost") -> int:
         """How many events `message.offline` the command has caused."""
         item = re.compile(f"""id=['"]{command.split()[1]}['"]""")
-        return sum(bool(item.search(xml)) for xml in self.backend.offline_messages["van-7@localhost"])
-
-    def assert_nothing_else(self) -> None:
-        records = {f"events of {subject}": record for subject, record in list(self.events.items())}
-        for device in self.devices:
-            records |= {device.name: device.seen, f"repeats of {device.name}": device.repeats}
-        unexpected = {name: record.lines for name, record in records.items() if record.lines}
-        assert not unexpected, f"unexpected: {unexpected}"
-
-
-def name_of(item: str) -> str:
-    """The node and the id, by which a device recognises a repeat."""
-    return " ".join(item.split()[:2])
+        return sum(bool(item.search(xml)) for xml in self.offline_messages[account])
 
 
 class Story(Fleet):
     """`van` is van-7, and `other` a second van. Dora and Erik are dispatchers, and Carol is a customer."""
 
+    def van_carries_out(self, *commands: str) -> None:
+        self.van.seen.expect(*commands)
+        self.expect_outcome("delivered", *commands)
+
     def exchange(self) -> None:
         """A command and a position arrive. Anything that was sent before would arrive ahead of them."""
         self.last_command = self.command("report")
-        self.van.seen.expect(self.last_command)
+        self.van_carries_out(self.last_command)
         self.last_position = self.position(self.van)
         self.dora.seen.expect(self.last_position)
 
@@ -145,19 +179,25 @@ class Story(Fleet):
         self.set_node(COMMANDS, options=["item_expire=2"])
         self.van.link.silent = {UP, DOWN}
         # The server writes the first one to the connection, and only stores the second.
-        self.command("unlock")
+        written = self.command("unlock")
         self.events[self.van.jid].expect("box lost")
-        self.command("unlock")
+        stored = self.command("unlock")
         wait_for("the commands to expire", lambda: not self.items(COMMANDS))
         self.set_node(COMMANDS, options=["item_expire=60"])
+        wrong = self.command("unlock")
+        self.retract(wrong)
         waiting = self.command("honk")
         assert self.items(COMMANDS) == [waiting]
         wait_for("message.offline", lambda: self.wake_count(waiting))
         self.van.link.reset()
         self.van.logins.expect("resumed")
         self.events[self.van.jid].expect("box online")
-        # A resumed stream needs a stanza in the place of each expired command, for its count.
-        self.van.seen.expect("empty", "empty", waiting)
+        # A resumed stream needs a stanza in the place of each command that has ended, for its count.
+        self.van.seen.expect("empty", "empty", "empty")
+        self.van_carries_out(waiting)
+        self.expect_outcome("expired, may have arrived", written)
+        self.expect_outcome("expired", stored)
+        self.expect_outcome("withdrawn", wrong)
         self.exchange()
         assert self.wake_count(waiting) == 1
 
@@ -184,7 +224,8 @@ class Story(Fleet):
         dora.link.reset()
         self.servers.wait_until_ready()
         van.logins.expect("new")
-        van.seen.expect(*commands)
+        self.van_carries_out(*commands)
+        self.expect_outcome("delivered", unacknowledged)
         assert name_of(unacknowledged) in van.repeats.lines, van.repeats.lines
         van.results.expect("ok")
         # After a new login, Smack also resends requests that had their results. None may be published again.
@@ -202,6 +243,10 @@ class Story(Fleet):
         # What was acknowledged just before the kill may have come again too.
         van.repeats.lines.clear()
         dora.repeats.lines.clear()
+        # In a cluster, it depends on their members whether the dispatchers have logged in again.
+        self.erik.do("read", POSITIONS, result="not-allowed")
+        self.erik.logins.lines.clear()
+        dora.logins.lines.clear()
 
     def dispatcher_is_replaced_and_put_back(self) -> None:
         for old, new in [(self.dora, self.erik), (self.erik, self.dora)]:
@@ -221,13 +266,40 @@ class Story(Fleet):
         self.begin_position(self.van)
         self.van.results.expect("forbidden")
         self.add_van("van-7", only_nodes=True)
-        # A new subscriber gets the last item.
-        self.van.repeats.expect(name_of(self.last_command))
+        # The last command has had its outcome, and does not come again.
         self.exchange()
 
-    def waking_is_turned_off_and_on(self) -> None:
+    def gates_share_an_account(self) -> None:
+        self.call("user.add", jid="gates@localhost", repeat=409)
+        for name in ["north", "south"]:
+            self.set_node(f"gates/{name}", publishers=["hq@localhost"], subscribers=[f"gates@localhost/{name}"],
+                          options=["report_outcomes=true"])
+        # This one waits for a gate that has never logged in, while the other gate is connected.
+        waiting = self.command("open", "gates/south")
+        north = self.start("gates", "north")
+        live = self.command("close", "gates/north")
+        north.seen.expect(live)
+        self.expect_outcome("delivered", live, subscriber="gates@localhost/north")
+        self.start("gates", "south").seen.expect(waiting)
+        self.expect_outcome("delivered", waiting, subscriber="gates@localhost/south")
+
+    def van_is_parked(self) -> None:
         self.van.do("logout")
         self.events[self.van.jid].expect("box closed")
+
+    def commands_are_retracted(self) -> None:
+        wrong = self.command("unlock")
+        self.retract(wrong)
+        self.expect_outcome("withdrawn", wrong)
+        # For this one it is too late, and it keeps its outcome.
+        self.retract(self.last_command)
+
+    def commands_fill_the_queue(self) -> None:
+        self.waiting = [self.command("honk") for _ in range(QUEUE + 1)]
+        self.expect_outcome("dropped", self.waiting.pop(0))
+        self.events[f"gaps of {self.van.jid}"].expect(COMMANDS)
+
+    def waking_is_turned_off_and_on(self) -> None:
         self.set_node(COMMANDS, options=["wake_subscribers=false"])
         quiet = self.command("lock")
         self.set_node(COMMANDS, options=["wake_subscribers=true"])
@@ -235,9 +307,39 @@ class Story(Fleet):
         wait_for("message.offline", lambda: self.wake_count(waking))
         self.van.log_in()
         self.events[self.van.jid].expect("box online")
-        self.van.seen.expect(quiet, waking)
+        self.van.gaps.expect(COMMANDS)
+        self.expect_outcome("dropped", *self.waiting[:2])
+        self.van_carries_out(*self.waiting[2:], quiet, waking)
         self.exchange()
         assert (self.wake_count(quiet), self.wake_count(waking)) == (0, 1)
+
+    def van_reboots(self) -> None:
+        self.van.lose_power()
+        command = self.command("lock")
+        self.van.start()
+        self.van_carries_out(command)
+        self.exchange()
+        eventually(lambda: self.connections(self.van), 1)
+        # Her event is due later than one for the van's old connection would be.
+        self.dora.do("logout")
+        self.events[self.dora.jid].expect("box closed")
+
+    def alarm_passes_a_full_queue(self) -> None:
+        dora = self.dora
+        self.set_node(ALARMS, publishers=["hq@localhost"], subscribers=[dora.jid],
+                      options=["wake_subscribers=true", "report_outcomes=true"])
+        positions = [self.position(self.van) for _ in range(2 * QUEUE)]
+        self.events[f"gaps of {dora.jid}"].expect(POSITIONS)
+        alarm = self.command("fire", ALARMS)
+        wait_for("message.offline", lambda: self.wake_count(alarm, dora.jid))
+        dora.log_in()
+        self.events[dora.jid].expect("box online")
+        dora.gaps.expect(POSITIONS)
+        dora.seen.expect(*positions[1 - QUEUE:], alarm)
+        self.expect_outcome("delivered", alarm, subscriber=dora.jid)
+        self.exchange()
+        # Neither the positions nor the gap have woken her.
+        assert len(self.offline_messages[dora.jid]) == 1, self.offline_messages[dora.jid]
 
     def van_is_retired_and_added_again(self) -> None:
         self.call("node.delete", node=POSITIONS, repeat=404)
@@ -246,10 +348,11 @@ class Story(Fleet):
         self.van.results.expect("item-not-found")
         # This command still waits when the account is removed.
         self.van.link.silent = {UP, DOWN}
-        self.command("unlock")
+        unanswered = self.command("unlock")
         self.call("node.delete", node=COMMANDS, repeat=404)
         self.call("user.remove", jid=self.van.jid, repeat=404)
         self.events[self.van.jid].expect("box closed", "account.removed")
+        self.expect_outcome("withdrawn, may have arrived", unanswered)
 
         self.add_van("van-7")
         assert self.items(COMMANDS) == self.items(POSITIONS) == []
@@ -263,41 +366,10 @@ class Story(Fleet):
 STEPS = [
     Story.vans_are_added, Story.customer_is_refused, Story.link_flaps, Story.link_falls_silent, Story.server_is_killed,
     Story.dispatcher_is_replaced_and_put_back, Story.rights_are_removed_and_given_again,
-    Story.waking_is_turned_off_and_on, Story.van_is_retired_and_added_again,
+    Story.gates_share_an_account, Story.van_is_parked, Story.commands_are_retracted, Story.commands_fill_the_queue,
+    Story.waking_is_turned_off_and_on, Story.van_reboots, Story.alarm_passes_a_full_queue,
+    Story.van_is_retired_and_added_again,
 ]
 
-
-def play(bench: Bench, place: str) -> None:
-    with contextlib.ExitStack() as ending:
-        story = Story(bench, ending, is_cluster=place == "cluster")
-        try:
-            for step in STEPS:
-                say(f"{place}: {step.__name__.replace('_', ' ')}")
-                step(story)
-                story.assert_nothing_else()
-        except FAILURES:
-            for member in story.servers.members:
-                print(f"{member.server.folder.name}:\n{member.log()}", file=sys.stderr)
-            for log in story.folder.glob("*.log"):
-                print(f"{log.stem}:\n{log.read_text()[-1000:]}", file=sys.stderr)
-            raise
-
-
-def main() -> None:
-    places = sys.argv[1:] or ["server", "cluster"]
-    assert set(places) <= {"server", "cluster"}, "the arguments are `server` and `cluster`"
-    failed = 0
-    with contextlib.ExitStack() as ending:
-        bench = Bench(ending, needs_load=False)
-        for place in places:
-            try:
-                play(bench, place)
-            except FAILURES:
-                failed += 1
-                print(f"failed: {place}\n{traceback.format_exc()}", flush=True)
-    print(f"{len(places) - failed} passed, {failed} failed, 0 skipped")
-    sys.exit(failed > 0)
-
-
 if __name__ == "__main__":
-    main()
+    play(Story, STEPS, list(itertools.product(*selected(LIBRARIES, PLACES))))

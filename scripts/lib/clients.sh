@@ -25,3 +25,12 @@ need_backend_python() {
     need_venv "$folder" openapi-python-client==0.29.1 PyJWT==2.16.0 standardwebhooks==1.4.2
     export PATH=$folder/bin:$PATH
 }
+
+# play_story FILE ARGUMENT...: runs a story that builds on cluster-tests/product. It needs push-trial.sh.
+play_story() {
+    need_program openssl openssl
+    scripts/lib/postgres.sh install
+    need_packages cluster-tests/push "$TOOLS"
+    need_backend_python
+    NODE_PATH=$TOOLS/node_modules PYTHONPATH=$PWD/scripts/scale.d:$PWD/cluster-tests NO_PROXY=127.0.0.1 python3 -B "$@"
+}

@@ -1,4 +1,4 @@
-"""One server or a cluster, on the settings of `stentor init --for app` with the changes of docs/devices.md."""
+"""One server or a cluster, on the settings of `stentor init --for app` with a product's changes."""
 
 import contextlib
 import shutil
@@ -17,9 +17,10 @@ LIMITS = "[limits]\nidle_seconds = 5\nanswer_seconds_max = 5\n"
 
 
 class Installation:
-    """`folder` has the files from `stentor init`. A single server has the default store."""
+    """`folder` has the files from `stentor init`, and `changes` the replacements for texts in its settings. A single
+    server has the default store."""
 
-    def __init__(self, bench: Bench, ending: contextlib.ExitStack, folder: Path, webhook_port: int,
+    def __init__(self, bench: Bench, ending: contextlib.ExitStack, folder: Path, changes: dict[str, str],
                  is_cluster: bool) -> None:
         self.cluster = Deployment(bench, Database(bench, ending, {}), 3) if is_cluster else None
         if self.cluster:
@@ -28,18 +29,17 @@ class Installation:
             self.members = [Member(Stentor(bench.place() / "server", *bench.certificate, bench.options()), "")]
         self.api_ports = {member: free_port() for member in self.members}
         for member in self.members:
-            self.configure(member, folder, webhook_port)
+            self.configure(member, folder, changes)
         ending.enter_context(self.cluster.running(0) if self.cluster else self.members[0].server.running())
         self.wait_until_ready()
 
-    def configure(self, member: Member, folder: Path, webhook_port: int) -> None:
+    def configure(self, member: Member, folder: Path, changes: dict[str, str]) -> None:
         server = member.server
         shutil.copytree(folder, server.folder, dirs_exist_ok=True)
-        settings = (folder / "stentor.toml").read_text()
+        settings = (folder / "stentor.toml").read_text() + LIMITS
         changes = {
-            "pubsub = false": f"pubsub = true\ndevice_offline_seconds = {DEVICE_OFFLINE_SECONDS}",
-            "events = [": 'events = ["item.published", "device.online", "device.offline", ',
-            "127.0.0.1:8000": f"127.0.0.1:{webhook_port}",
+            **changes,
+            "[[host]]": f"[[host]]\ndevice_offline_seconds = {DEVICE_OFFLINE_SECONDS}",
             "127.0.0.1:5281": f"127.0.0.1:{self.api_ports[member]}",
             "127.0.0.1:5443": f"127.0.0.1:{server.web_port}",
             "127.0.0.1:5222": f"127.0.0.1:{server.port}",
@@ -47,7 +47,7 @@ class Installation:
         for old, new in changes.items():
             assert old in settings, f"the generated settings lack {old}"
             settings = settings.replace(old, new, 1)
-        (server.folder / "stentor.toml").write_text(settings + LIMITS + server.more)
+        (server.folder / "stentor.toml").write_text(settings + server.more)
 
     def wait_until_ready(self) -> None:
         if self.cluster:
@@ -67,7 +67,7 @@ class Installation:
         return next(member for member in self.members if member.server.folder.name == name)
 
     def api_token(self) -> str:
-        command = self.members[0].command("token", "create", "fleet", "--role", "administer", "--domain", "localhost")
+        command = self.members[0].command("token", "create", "story", "--role", "administer", "--domain", "localhost")
         return run(*command).strip()
 
     def crash(self, member: Member) -> None:

@@ -1,32 +1,28 @@
-"""The fleet's backend: it calls the API through a generated client, signs login tokens, and receives the webhook."""
+"""A product's backend: it calls the API through a generated client, signs login tokens, and receives the webhook."""
 
 import contextlib
 import importlib
 import sys
 import threading
 import time
-from collections import defaultdict
+from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 import jwt
 from bench import run
-from devices import Record, described
 from standardwebhooks import Webhook
 
 
 class Backend(ThreadingHTTPServer):
-    """`folder` has the secrets from `stentor init`."""
+    """`folder` has the secrets from `stentor init`. `note` gets the type and the data of each event, once."""
 
-    def __init__(self, ending: contextlib.ExitStack, folder: Path) -> None:
+    def __init__(self, ending: contextlib.ExitStack, folder: Path, note: Callable[[str, Any], None]) -> None:
         super().__init__(("127.0.0.1", 0), Receiver)
-        self.folder = folder
+        self.folder, self.note = folder, note
         self.lock = threading.Lock()
         self.event_ids: set[str] = set()
-        # By the account or the node, because only the events of each of them are in order.
-        self.events: defaultdict[str, Record] = defaultdict(Record)
-        self.offline_messages: defaultdict[str, list[str]] = defaultdict(list)
         ending.enter_context(self)
         ending.callback(self.shutdown)
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -61,19 +57,6 @@ class Backend(ThreadingHTTPServer):
                 if event.id not in self.event_ids:
                     self.event_ids.add(event.id)
                     self.note(event.type_.value, event.data)
-
-    def note(self, kind: str, data: Any) -> None:
-        match kind:
-            case "item.published":
-                self.events[data.node].lines.append(described(data.node, data.item_id, data.xml))
-            case "message.offline":
-                self.offline_messages[data.account].append(data.xml)
-            case "device.online":
-                self.events[data.account].lines.append(f"{data.resource} online")
-            case "device.offline":
-                self.events[data.account].lines.append(f"{data.resource} {data.cause}")
-            case _:
-                self.events[data.account].lines.append(kind)
 
 
 class Receiver(BaseHTTPRequestHandler):
