@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect } from "node:tls";
-import { HANGING_ORIGIN, HEALTHY_ORIGIN, apple, google, startServices, violations, webPush } from "./strict-services.mjs";
+import { HANGING_ORIGIN, HEALTHY_ORIGIN, androidBadge, apple, google, startServices, violations, webPush } from "./strict-services.mjs";
 import { DEADLINE, check, finish, stentor, until } from "./trial.mjs";
 
 const PHONES = Number(process.env.PHONES ?? 1000);
@@ -96,7 +96,7 @@ const mean = (values) => values.reduce((sum, value) => sum + value) / values.len
 startServices();
 await until(async () => (await stentor("status")).code === 0);
 const [subscribers, limited, stuck] = [names("subscriber", PHONES), names("quota", 10), names("stuck", 15)];
-const accounts = ["romeo", "ios", "flutter", "firefox", "healthy", "siskin", "service", ...subscribers, ...limited, ...stuck];
+const accounts = ["romeo", "ios", "flutter", "android", "firefox", "edge", "healthy", "siskin", "service", ...subscribers, ...limited, ...stuck];
 writeFileSync("accounts.csv", ["jid,password", ...accounts.map((name) => `${name}@localhost,${PASSWORD}`)].join("\n"));
 const created = await stentor("user", "bulk", "accounts.csv");
 assert.equal(created.code, 0, created.errors);
@@ -157,6 +157,15 @@ await check("FCM: an iPhone can show a long message, with the sender's name", as
   assert.equal(message.android.notification.title, "Romeo Montague");
 });
 
+await check("FCM: Android's badge counts each message once", async () => {
+  await register("android", [{ app: "android", device_id: "tray" }]);
+  for (let count = 1; count <= 5; count++) {
+    write("android", `<body>Message ${count}</body>`);
+    await until(() => google.accepted.filter(({ message }) => message.token === "tray").length === count);
+    assert.equal(androidBadge("tray"), count);
+  }
+});
+
 await check("Web Push: a notification that is too large arrives without its text, and so do later ones", async () => {
   await register("firefox", [browserForm(`${HEALTHY_ORIGIN}/firefox`)]);
   for (const text of ["A long story. ".repeat(300), "one", "two"]) write("firefox", `<body>${text}</body>`);
@@ -188,6 +197,10 @@ await check("Web Push: a service that hangs does not delay another", async () =>
   assert.ok(status[0].includes(HANGING_ORIGIN) && !status[0].includes(HEALTHY_ORIGIN), status[0]);
 });
 
+// After the check above, which empties the list of accepted requests.
+await register("edge", [browserForm(`${HEALTHY_ORIGIN}/edge`)]);
+write("edge", "<body>Are you there?</body>");
+
 await check("Siskin: OpenSSL decrypts a message and a call", async () => {
   const [service, phone, key] = [await logIn("service"), await logIn("siskin"), randomBytes(16)];
   await phone.set(`<enable xmlns='urn:xmpp:push:0' jid='service@localhost/phone' node='n'><jingle xmlns='tigase:push:jingle:0'/>
@@ -214,6 +227,11 @@ await check("FCM: retries after a 429 wait for a minute, and are spread", async 
   const seconds = retries().map(({ at, message }) => Math.round((at - (google.refusedAt.get(message.token) ?? 0)) / 1000));
   console.log(`retries after ${seconds.join(", ")} s`);
   assert.ok(new Set(seconds).size > 3);
+});
+
+await check("Web Push: a notification that Edge's service has throttled is sent again", async () => {
+  await until(() => webPush.accepted.some(({ path }) => path === "/edge"));
+  assert.ok(webPush.throttledAt.has("/edge"));
 });
 
 await check("no request has broken a rule", async () => assert.deepEqual([...new Set(violations)], []));

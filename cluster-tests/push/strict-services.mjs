@@ -95,6 +95,16 @@ export const google = {
 };
 
 /**
+ * The number on an Android app's icon. Each notification adds its count, or else one, and replaces the one with its tag.
+ * @param {string} token
+ */
+export function androidBadge(token) {
+  const shown = google.accepted.flatMap(({ message }) => (message.token === token && message.android?.notification) || []);
+  const tray = new Map(shown.map((notification) => [notification.tag ?? notification, notification.notification_count || 1]));
+  return [...tray.values()].reduce((sum, count) => sum + count, 0);
+}
+
+/**
  * Refuses the first message for a token that begins with `quota`. Its retry has to wait for a minute.
  * @param {Buffer} body
  * @returns {[status: number, response: object]}
@@ -124,14 +134,19 @@ export const webPush = {
   /** @type {{ at: number, path: string }[]} */
   accepted: [],
   hanging: 0,
+  /** @type {Map<string, number>} When each path that begins with `/edge` was throttled. */
+  throttledAt: new Map(),
 };
+/** Longer than the server's first pause after a failure, so that a retry which ignores `Retry-After` is too early. */
+const THROTTLE_SECONDS = 50;
 export const HEALTHY_ORIGIN = "https://localhost:8444";
 export const HANGING_ORIGIN = "https://localhost:8445";
 
 /**
+ * Throttles the first message for a path that begins with `/edge` as Microsoft does: with 406 instead of 429.
  * @param {import("node:http").IncomingMessage} request
  * @param {Buffer} body
- * @returns {[status: number, response: object]}
+ * @returns {[status: number, response: object, headers?: Record<string, number>]}
  */
 function respondAsWebPush({ url = "", headers }, body) {
   const claims = claimsOf(/t=([^,]+)/.exec(headers.authorization ?? "")?.[1] ?? "..");
@@ -144,6 +159,12 @@ function respondAsWebPush({ url = "", headers }, body) {
     return [400, {}];
   }
   if (body.length > ANDROID_BYTES_MAX) return [413, {}];
+  const throttledAt = webPush.throttledAt.get(url);
+  if (url.startsWith("/edge") && throttledAt === undefined) {
+    webPush.throttledAt.set(url, performance.now());
+    return [406, {}, { "retry-after": THROTTLE_SECONDS }];
+  }
+  if (throttledAt !== undefined && performance.now() - throttledAt < THROTTLE_SECONDS * 1000) violations.push("Web Push: a retry came too soon");
   webPush.accepted.push({ at: performance.now(), path: url });
   return [201, {}];
 }
@@ -153,9 +174,9 @@ export function startServices() {
   createServer({ ...TLS, keepAliveTimeout: 120_000 }, async (request, response) => {
     const body = await buffer(request);
     await pause(LATENCY);
-    const [status, json] = request.url === "/token" ? [200, { access_token: "granted", expires_in: 3600 }]
+    const [status, json, headers] = request.url === "/token" ? [200, { access_token: "granted", expires_in: 3600 }]
       : request.url?.startsWith("/v1/") ? respondAsGoogle(body) : respondAsWebPush(request, body);
-    response.writeHead(status).end(JSON.stringify(json));
+    response.writeHead(status, headers).end(JSON.stringify(json));
   }).listen(8444, "127.0.0.1");
   createServer(TLS, () => (webPush.hanging += 1)).listen({ port: 8445, host: "127.0.0.1", backlog: 1024 });
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The parts that the trials `push`, `messenger`, `desk` and `integrate` share. To be sourced after need.sh.
+# The parts that the trials `push`, `messenger`, `desk`, `fleet` and `integrate` share. To be sourced after need.sh.
 
 source scripts/lib/toolchains.sh
 
