@@ -35,8 +35,9 @@ step "Ten wrong passwords ban their address, until the ban is lifted"
 for _ in $(seq 10); do
     [ "$(chat plain $guesser guess)" = not-authorized ]
 done
+# A ban that begins during a login leaves that connection waiting for minutes, so the attempt gets a timeout.
 is_banned() {
-    [ "$(chat plain "$1" "$password")" = unreachable ]
+    [ "$(timeout 20 python3 "$HERE/chat.py" plain "$1" "$password")" = unreachable ]
 }
 eventually is_banned $guesser
 fail2ban-client status stentor | tee jail

@@ -219,6 +219,14 @@ man -P cat stentor-user-create | grep 'Create an account'
 bash -c '. /usr/share/bash-completion/completions/stentor && complete -p stentor'
 [ -z "$(dpkg --listfiles stentor | xargs -I {} find {} -maxdepth 0 ! -perm -o=r | tee unreadable)" ] || { cat unreadable; exit 1; }
 grep -m 1 '^rustls [0-9]' /usr/share/doc/stentor/third-party-licences
+python3 - <<'PYTHON'
+import pathlib, re
+manual = pathlib.Path("/usr/share/doc/stentor")
+links = [(page, path) for page in manual.rglob("*.md")
+         for path in re.findall(r"\]\((?![a-z]+:)([^)#\s]+)", page.read_text(encoding="utf-8"))]
+broken = [f"{page}: {path}" for page, path in links if not (page.parent / path).exists()]
+assert links and not broken, broken
+PYTHON
 python3 -c 'import urllib.request as web; assert b"start.js" in web.urlopen("https://example.org:5443/chat/").read()'
 systemd-analyze verify stentor.service
 systemd-analyze --no-pager security stentor.service | tail -n 1
