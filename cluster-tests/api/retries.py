@@ -8,7 +8,7 @@ from threading import Thread
 
 KEYED = {"idempotency_key": "k"}
 # The input, the statuses of all attempts, and the exit code. None closes the connection without a response.
-CASES = [(KEYED, [409, 429, 503, None, 200], 0), ({}, [409], 1), (KEYED, [422], 1), (KEYED, [409] * 6, 1)]
+CASES = [(KEYED, [504, 429, 503, None, 200], 0), (KEYED, [409], 1), (KEYED, [422], 1), (KEYED, [503] * 6, 1)]
 statuses = []
 
 

@@ -3,10 +3,11 @@
 from pathlib import Path
 
 CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+HEADINGS = ["Action needed", "Safer defaults"]
 
 
 def is_announced(quote: str) -> bool:
-    """True if the newest section has this text under "Action needed"."""
+    """True if the newest section has this text under "Action needed" or "Safer defaults"."""
     newest = CHANGELOG.read_text().split("\n## ")[1]
-    actions = newest.partition("\n### Action needed\n")[2].partition("\n### ")[0]
-    return bool(quote) and quote in " ".join(actions.split())
+    parts = [newest.partition(f"\n### {heading}\n")[2].partition("\n### ")[0] for heading in HEADINGS]
+    return bool(quote) and any(quote in " ".join(part.split()) for part in parts)

@@ -4,8 +4,12 @@ So timers fire at the same step on each machine, and a minute passes in millisec
 namespace of its own, and has finished a step when all other threads there sleep.
 """
 
+import ctypes
+import errno
 import os
+import platform
 import signal
+import struct
 import sys
 import threading
 import time
@@ -20,6 +24,25 @@ START = 2_200_000_000
 # The clock's steps while a caller waits for a timer of the server, and the longest such wait.
 TICK_MILLISECONDS, WAIT_MILLISECONDS_MAX = 20, 120_000
 PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 0.0005, 0.005
+# The number of the system call: that of x86-64, or that of the generic table.
+TIMERFD_CREATE = 283 if platform.machine() == "x86_64" else 85
+PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, SECCOMP_MODE_FILTER = 22, 38, 2
+
+
+def hide_timerfd() -> None:
+    """Makes timerfd_create(2) fail for this thread and all that it starts. Such a timer would follow the real clock.
+    Without it, the server uses the timers that it has on other systems."""
+    load_number, skip_unless_equal, end = 0x20, 0x15, 0x06
+    fail, allow = 0x0005_0000 | errno.ENOSYS, 0x7FFF_0000
+    steps = [(load_number, 0, 0, 0), (skip_unless_equal, 0, 1, TIMERFD_CREATE), (end, 0, 0, fail), (end, 0, 0, allow)]
+    # `struct sock_filter` and `struct sock_fprog` of seccomp(2).
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    program = ctypes.create_string_buffer(struct.pack("HP", len(steps), ctypes.addressof(code)))
+    prctl = ctypes.CDLL(None, use_errno=True).prctl
+    prctl.argtypes = [ctypes.c_int, *4 * [ctypes.c_ulong]]
+    for arguments in [(PR_SET_NO_NEW_PRIVS, 1, 0), (PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.addressof(program))]:
+        if prctl(*arguments, 0, 0):
+            sys.exit(f"cannot hide timerfd: {os.strerror(ctypes.get_errno())}")
 
 
 class IdleDetector:
@@ -75,6 +98,7 @@ class ClockedServer(Server):
     """libfaketime gives the server and its commands both their wall clock and their monotonic clock."""
 
     def __init__(self, program: str, settings: str = "") -> None:
+        hide_timerfd()
         self.milliseconds = 0
         self.callers = ThreadPoolExecutor(1)
         self.file = os.open("clock", os.O_WRONLY | os.O_CREAT)

@@ -93,8 +93,10 @@ class Verdict:
 def verdict_of(sequence: Sequence, old: Results, new: Results) -> Verdict:
     verdict = Verdict(len(sequence["steps"]))
     for difference in differences(sequence, old, new):
-        steps = sequence["steps"][:difference.at + 1]
-        correction = next((one for one in corrections.CORRECTIONS if one.explains(difference.line, steps, old)), None)
+        end = difference.at + 1
+        history = corrections.History(sequence["steps"][:end], old[:end], new[:end])
+        explaining = (one for one in corrections.CORRECTIONS if one.explains(difference.line, history))
+        correction = next(explaining, None)
         if correction is None:
             verdict.unexplained.append(difference)
             continue

@@ -20,6 +20,8 @@ EXEMPTIONS = [
      "they need a store of 0.3.0"),
     (r"the warning: \{account\} stays disabled by its login provider",
      "a login provider has to disable an account that is also banned"),
+    (r"the warning: the clean-up \{\} erases the person", "it needs 100 accounts, which would change each list"),
+    (r"the notice: Your offline storage was full, so PubSub notifications", "in 0.5.0, they have to wait for 30 days"),
     (r"the notice: Your offline storage was full, so PubSub notifications", "they have to wait for 30 days"),
     (r"the notice: \{count\} of the people whom you mentioned", "it needs 1,000 mentions that cannot be delivered"),
 ]

@@ -6,6 +6,7 @@ rule that the result broke, or it changes a default, and quotes the changelog. R
 
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import permutations
@@ -20,9 +21,18 @@ from vocabulary import PEOPLE
 
 
 @dataclass(frozen=True)
+class History:
+    """The steps up to the one that differs, with the results of the release and of today's program."""
+
+    steps: list[Any]
+    old: list[Any]
+    new: list[Any]
+
+
+@dataclass(frozen=True)
 class Correction:
     name: str
-    # A page of the previous release, a specification, or "CHANGELOG.md" for a line under today's "Action needed".
+    # A page of the previous release, a specification, or "CHANGELOG.md" for an action or a default in it.
     source: str
     quote: str
     # Patterns that steps must have matched in this order, up to the one that differs. In them, `$text` stands for what
@@ -32,12 +42,13 @@ class Correction:
     lines: list[str]
     # True if the two servers hold different data from then on. The comparison of that sequence ends with the step.
     diverges: bool = False
-    # A further condition, about the match in the line and all results of the release.
-    holds: Callable[[re.Match[str], list[Any]], bool] = lambda _match, _results: True
+    # A further condition, about the match in the line and the history.
+    holds: Callable[[re.Match[str], History], bool] = lambda _match, _history: True
 
-    def explains(self, line: str, steps: list[Any], results: list[Any]) -> bool:
+    def explains(self, line: str, history: History) -> bool:
         matches = (re.search(pattern, line) for pattern in self.lines)
-        return any(match and self.holds(match, results) and self.is_caused_by(steps, match) for match in matches)
+        return any(match and self.is_caused_by(history.steps, match) and self.holds(match, history)
+                   for match in matches)
 
     def is_caused_by(self, steps: list[Any], match: re.Match[str]) -> bool:
         patterns = (Template(pattern).safe_substitute(match.groupdict()) for pattern in self.after)
@@ -71,11 +82,67 @@ def naming(person: str, step: str) -> str:
     return rf'^(?=.*"{person}@).*({step})'
 
 
+def objects_in(value: Any) -> Iterator[dict[str, Any]]:
+    """The JSON objects at each depth. A command nests its result in another way than the API."""
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from objects_in(item)
+
+
+def are_failures_reported(_match: re.Match[str], history: History) -> bool:
+    """True if each audit entry that is no longer done has a call of its own that skipped accounts or had bad rows."""
+    done = {entry["id"] for entry in objects_in(history.old[-1]["result"]) if entry.get("outcome") == "done"}
+    failed = Counter(entry["operation"] for entry in objects_in(history.new[-1]["result"])
+                     if entry.get("outcome") == "failed" and entry["id"] in done)
+    reported = Counter(step["operation"] for step, observed in zip(history.steps, history.old, strict=True)
+                       if any(one.get("skipped") or one.get("bad_rows") for one in objects_in(observed["result"])))
+    return bool(failed) and failed <= reported
+
+
+def is_group_only_in_bad_rows(match: re.Match[str], history: History) -> bool:
+    """True if the release's own preview has bad rows, and puts nobody into the group."""
+    objects = list(objects_in(history.old[-1]["result"]))
+    is_joined = any(match["group"] in one.get(key, []) for one in objects for key in ("groups", "joins"))
+    return any(one.get("bad_rows") for one in objects) and not is_joined
+
+
+def is_sender_blocked(match: re.Match[str], history: History) -> bool:
+    """True if the export's own block list has the sender."""
+    items = objects_in(history.new[-1]["result"])
+    return any(item.get("@action") == "deny" and item.get("@value") == match["sender"] for item in items)
+
+
+def is_desk_online(results: list[Any], person: str) -> bool:
+    """What the events so far say."""
+    types = [event["type"] for observed in results for event in observed["events"]
+             if event["type"].startswith("device.") and event["data"]["account"].startswith(f"{person}@")
+             and event["data"]["resource"] == "desk"]
+    return types[-1:] == ["device.online"]
+
+
+def was_desk_held_back(match: re.Match[str], history: History) -> bool:
+    """True if the event is right, and the release has not yet reported the desk's login.
+
+    The release delays a login while a resource is missing, even a phone whose tag is connected.
+    """
+    person, desk = match["person"], f"{match['person']}/desk"
+    was_online = is_desk_online(history.new[:-1], person)
+    if is_desk_online(history.old, person):
+        return False
+    if match["state"] == "online":
+        return not was_online and any(element["<"] == "success" for element in history.new[-1].get(desk, []))
+    received = [element["<"] for observed in history.new for element in observed.get(desk, [])]
+    return was_online and received[-1:] == ["end"]
+
+
 CORRECTIONS = [
-    Correction("user.disable suspends", CHANGELOG.name, "expect `user disable` to suspend",
+    Correction("user.disable suspends", CHANGELOG.name, "`user disable` suspends",
                after=[r'"user\.disable", "fields": \{(?![^}]*"cause")'],
                lines=[r' > disabled > cause: was "left", is "suspended"$', EXPORTED_CAUSE]),
-    Correction("disable-many means leaving", CHANGELOG.name, "`disable-many` to mean that they have left",
+    Correction("disable-many means leaving", CHANGELOG.name, "`disable-many` means that people have left",
                after=[r'"user\.disable-many", "fields": \{(?![^}]*"cause")[^}]*"reason"'],
                lines=[r' > disabled > cause: was "suspended", is "left"$', EXPORTED_CAUSE,
                       r" > user\.enable-many > result > \w+ > warnings: missing "]),
@@ -86,10 +153,10 @@ CORRECTIONS = [
                after=[DISABLING], lines=[r' > reason: was "banned", is "(left|suspended)"$']),
     Correction("each cause has its reason", CHANGELOG.name, "Each cause keeps its own reason",
                after=[DISABLING, DISABLING], lines=[r" > disabled > reason: was ", EXPORTED_CAUSE]),
-    *(Correction("a step lifts only its own cause", CHANGELOG.name, "If a program lifts bans or suspensions",
+    *(Correction("a step lifts only its own cause", CHANGELOG.name, "`user unban` lifts only a ban",
                  after=[naming(person, step) for step in steps], lines=STILL_DISABLED, diverges=True)
       for steps in UNLIFTED for person in PEOPLE),
-    Correction("a restriction stays", CHANGELOG.name, "If leaving the last restricted group should free a person",
+    Correction("a restriction stays", CHANGELOG.name, "A restriction stays when a person leaves",
                after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
                lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}"]),
     Correction("a restricted person goes offline for a former contact", "RFC 6121",
@@ -98,17 +165,47 @@ CORRECTIONS = [
                lines=[rf' > {LEAVING} > \S+: further \{{"<": "presence", .*"@type": "unavailable"\}}$']),
     # The release has warned of each such combination.
     *(Correction("everybody leaves restricted accounts out", CHANGELOG.name,
-                 "If restricted accounts should share a group with everybody", after=list(after), diverges=True,
+                 "leaves restricted accounts out", after=list(after), diverges=True,
                  lines=[rf" > group\.(create|add|change|change-many) > (result > \w+: lacks warnings|{REFUSED})"])
       for after in permutations([RESTRICTING, EVERYBODY])),
-    Correction("a move hides the history", CHANGELOG.name, "should read its room's earlier messages",
+    Correction("a move hides the history", CHANGELOG.name, "hide the history of the group's room",
                after=['"room": true', r'"(group\.(move|move-all|remove)|user\.set-groups|sheet\.import)"'],
                lines=[r'hidehistory', r': further \{.*"@code": "104"'], diverges=True),
-    Correction("room.set refuses a user's room", CHANGELOG.name, "calls `room.set` for rooms that users create",
+    Correction("room.set refuses a user's room", CHANGELOG.name, "refuses a room that a user has created",
                after=["<presence [^>]*@rooms", r'"room\.set", "fields": \{(?![^}]*"if_user_created")'],
                lines=[rf" > room\.set > {REFUSED}"], diverges=True),
-    Correction("room.set keeps a ban", CHANGELOG.name, "The ban now stays", after=['"outcast"', r'"room\.set"'],
+    Correction("counts are of what has changed", CHANGELOG.name, "Add `unchanged` to get the old number", after=[],
+               lines=[r" > (user\.(enable-many|disable-many|trash|restore)|group\.move) > result"
+                      r" > \w+ > changed: was (?P<old>\d+), is (?P<new>\d+)$"],
+               holds=lambda match, history: re.findall(r'"unchanged": (\d+)', json.dumps(history.new[-1]["result"]))
+               == [str(int(match["old"]) - int(match["new"]))]),
+    Correction("room.set keeps a ban", CHANGELOG.name, "`room.set` keeps the ban of a person whom it lists",
+               after=['"outcast"', r'"room\.set"'],
                lines=[r' > room\.set > .* > members > affiliation: was "\w+", is "outcast"$'], diverges=True),
+    Correction("a device has the name of its tag", CHANGELOG.name, "of a client with Bind 2 is its tag",
+               after=[], lines=[r' > events > data > resource: was "phone/\w+", is "phone"$']),
+    *(Correction("phones with one tag are one device", CHANGELOG.name, "Clients that share a tag are one device",
+                 after=[f'"{person}/{phone}"' for phone in phones],
+                 lines=[rf' > events: missing .*"resource": "phone/{person}\d".*"device\.o(n|ff)line"'])
+      for phones in permutations(["phone-1", "phone-2"]) for person in PEOPLE),
+    *(Correction("a second phone delays no login", CHANGELOG.name, "Clients that share a tag are one device",
+                 after=[f'"$person/{phone}"' for phone in phones], holds=was_desk_held_back,
+                 lines=[r' > events: further \{"data": \{"account": "(?P<person>\w+)@[^}]*"resource": "desk"\}'
+                        r'.*"device\.(?P<state>online|offline)"\}$'])
+      for phones in permutations(["phone-1", "phone-2"])),
+    Correction("Android counts its notifications", CHANGELOG.name, "has no `notification_count`", after=[],
+               lines=[r" > pushes > android > notification: lacks notification_count: \d+$"]),
+    Correction("a reported failure is audited as one", CHANGELOG.name, "has the outcome `failed` in the audit log",
+               after=[], holds=are_failures_reported,
+               lines=[r' > audit > result > (body > entries|output) > '
+                      r'(outcome: was "done", is "failed"|error: was null, is "<sentence>")$']),
+    Correction("a bad row creates no group", CHANGELOG.name, "leaves out a group that only bad rows name", after=[],
+               lines=[r' > sheet\.import > result > \w+ > new_groups: missing "(?P<group>\w+)"$'],
+               holds=is_group_only_in_bad_rows),
+    Correction("a block holds messages back", CHANGELOG.name, "holds back the sender's offline messages",
+               after=["<message id='$id'", "<block [^>]*>.*jid='$sender'"], holds=is_sender_blocked,
+               lines=[r' > user\.export > .* > offline-messages > \S+message: further '
+                      r'\{"<": "message", "@from": "(?P<sender>[^"/]+)[^"]*", "@id": "(?P<id>step\d+)"']),
 ]
 
 
@@ -117,6 +214,6 @@ def misquoted(release: Release) -> Iterator[str]:
         source, quote = correction.source, correction.quote
         if source == CHANGELOG.name:
             if not is_announced(quote):
-                yield f'corrections.py: "Action needed" in the changelog does not say: {quote}'
+                yield f"corrections.py: the changelog does not announce: {quote}"
         elif source.endswith(".md") and quote not in " ".join(release.read(source).split()):
             yield f"corrections.py: {source} of {release.commit} does not say: {quote}"

@@ -16,6 +16,8 @@ NOTE = "<note xmlns='urn:example'>Hello</note>"
 START = {"wait": 40}
 # The first search after a restore builds the index of names.
 INDEXING = {"operation": "user.search", "fields": {"text": "ann"}}
+# The first count after a start reads all accounts.
+CENSUS = {"operation": "user.count", "fields": {}}
 # The accounts that a step has loaded write when they are unloaded.
 UNLOADING = {"wait": 130}
 
@@ -25,11 +27,11 @@ NOT_COUNTED = [
     (r"(backups\..*|file\.delete)", "it works on files"),
 ]
 GROWS_WITH_UNRELATED = [
-    (r"(announce|sheet\.export|space\.accounts|space\.rooms|user\.count)", "it is about all accounts, or all rooms"),
+    (r"(announce|sheet\.export|space\.accounts|space\.rooms)", "it is about all accounts, or all rooms"),
     (r"sheet\.import", "it matches each row with all accounts, also by their names"),
     (r"user\.select", "it must find each account, and the index of names can lag behind"),
-    (r"(user\.ban|user\.remove, with its room messages|user\.remove, everywhere)",
-     "it must miss nothing, also of a removed or foreign account, which has no records of where it has written"),
+    (r"(user\.remove, with its room messages|user\.remove, everywhere)",
+     "it must miss nothing, also of a removed account, which has no records of where it has written"),
 ]
 SQUARE_IN_MEMBERS = [
     (r"(group\.create|group\.change, its name|group\.move-all|group\.delete)",
@@ -165,12 +167,16 @@ def departures() -> list[Step]:
         *(call(name, accounts=[EVE]) for name in ["user.disable-many", "user.enable-many", "user.trash"]),
         call("user.deleted"),
         call("user.restore", accounts=[EVE]),
+        call("message.send, of a spammer", from_=MAX, to=EVE, text="Pills"),
+        call("user.mute", jid=EVE, until="1h"),
+        call("user.muted"),
+        call("user.unmute", jid=EVE),
         call("user.ban", jid=MAX),
-        call("user.banned"),
+        call("user.ban-many", accounts=[MAX]),
+        *map(call, ["user.banned", "user.cleanups"]),
         call("user.unban", jid=MAX),
         call("user.remove", jid=MAX),
         call("user.remove, with its room messages", jid=BOB, room_messages=True),
-        call("user.remove, everywhere", jid=ANN, everywhere=True),
         call("user.delete-many", accounts=[at("uwe")]),
     ]
 
@@ -193,7 +199,10 @@ def server() -> list[Step]:
 
 
 def unrelated_steps() -> list[Step]:
-    return [INDEXING, START, *accounts(), *groups(), *rooms(), *messages(), *devices(), *departures(), *server()]
+    # It goes on in the background, which would add to the counts of a later step.
+    erasure = call("user.remove, everywhere", jid=ANN, everywhere=True)
+    return [INDEXING, CENSUS, START, *accounts(), *groups(), *rooms(), *messages(), *devices(), *departures(),
+            *server(), erasure]
 
 
 def member_steps(size: int) -> list[Step]:

@@ -9,7 +9,7 @@ from session import Release
 
 SOURCES = r"crates/(accounts|admin|entity-core|jobs|nodes|remote|rooms)/src/.*(?<!tests)\.rs"
 # The code whose warnings go into the results of operations.
-WARNING_SOURCES = r"crates/(admin/src/operations|entity-core|jobs/src/certificates/changes)"
+WARNING_SOURCES = r"crates/(admin/src/operations|entity-core|jobs/src/certificates/changes|jobs/src/people_plan)"
 TESTS = re.compile(r"#\[cfg\(test\)\]\nmod \w+ \{")
 LOCAL_OPERATION = re.compile(r'OperationMetadata::new\(\s*"([^"]+)"([^;]*local_only[^;]*);')
 STRING = r'"(?:[^"\\]|\\.)*"'

@@ -123,14 +123,12 @@ def full_queues(tour: Tour, romeo: Person) -> None:
     tour.do("message.send", from_=at("abuse"), to=at("notices"), text="Hello")
     expect(tour, "dropped notices", Person(tour.server, "notices"), "notices from the server", is_alone=False)
 
-    tour.do("node.create", jid=ROMEO, node="durable", options=["notification_type=normal"])
+    tour.do("node.create", jid=ROMEO, node="durable", options=["notification_type=normal", "report_outcomes=1"])
     tour.do("node.subscribe", jid=at("reader"), node="durable")
-    fill("reader", "Hello")
-    tour.do("node.publish", from_=ROMEO, node="durable", xml=NOTE)
-    wait("the refusal", lambda: at("reader") in str(tour.do("status")["concerns"]))
-    reader = Person(tour.server, "reader")
-    tour.do("node.publish", from_=ROMEO, node="durable", xml=NOTE)
-    expect(tour, "skipped notifications", reader, "were skipped", is_alone=False)
+    for _ in range(2 * OFFLINE_MESSAGES_MAX):
+        tour.do("node.publish", from_=ROMEO, node="durable", xml=NOTE)
+    wait("a full queue", lambda: tour.do("user.show", jid=at("reader"))["offline_messages"] >= OFFLINE_MESSAGES_MAX)
+    expect(tour, "skipped notifications", Person(tour.server, "reader"), "PubSub notifications", is_alone=False)
 
 
 def events(tour: Tour, romeo: Person) -> None:
@@ -141,6 +139,8 @@ def events(tour: Tour, romeo: Person) -> None:
     tour.do("room.subscribe", room=BALL, jid=JULIET, nickname="Juliet")
     romeo.write(BALL, "Hello")
     romeo.write(JULIET, "Hello")
+    romeo.send(f"<presence to='{JULIET}' type='subscribe'/><presence to='{JULIET}' type='unsubscribe'/>")
+    romeo.result("type='set'", f"<unblock xmlns='urn:xmpp:blocking'><item jid='{at('pest-a')}'/></unblock>")
     tour.do("node.create", jid=ROMEO, node="news")
     tour.do("node.publish", from_=ROMEO, node="news", xml=NOTE)
     publish = f"<publish node='urn:example'><item>{NOTE}</item></publish>"

@@ -26,6 +26,8 @@ MEASURED_KEY = re.compile(r"(^|_)(seconds|bytes|at|time|timestamp|since|age|expi
 SENTENCE, GENERATED_TEXT = re.compile(r"[^,<]*\w \w+ .*", re.DOTALL), re.compile(r"text\d+")
 # A further child with another of these attributes is a new key, not a further item of a list.
 IDENTITIES = {"field": "var", "feature": "var"}
+# This list has each option as NAME=VALUE, so a further name is a new key too.
+NODE_OPTIONS = re.compile(r" > node\.show > result > (body|output) > options$")
 RANDOM = "<random>"
 
 
@@ -91,6 +93,9 @@ def differences(old: Any, new: Any, path: str) -> Iterator[str]:
             else:
                 yield f"{path}: lacks {key}: {shown(value)}"
     elif isinstance(old, list) and isinstance(new, list):
+        if NODE_OPTIONS.search(path):
+            names = {option.partition("=")[0] for option in old}
+            new = [option for option in new if option.partition("=")[0] in names]
         yield from list_differences(old, new, path)
     else:
         yield f"{path}: was {shown(old)}, is {shown(new)}"
@@ -98,8 +103,11 @@ def differences(old: Any, new: Any, path: str) -> Iterator[str]:
 
 def kind_of(item: Any) -> Any:
     """Two items of one kind are reported as one that has changed."""
-    keys = ("<", "@type", "@from", "@jid", "type", "hook", "jid", "with")
-    return [item.get(key) for key in keys] if isinstance(item, dict) else None
+    if not isinstance(item, dict):
+        return None
+    if item.get("type") in ("device.online", "device.offline"):
+        return [item["type"], item["data"]["account"], item["data"]["resource"].partition("/")[0]]
+    return [item.get(key) for key in ("<", "@type", "@from", "@jid", "type", "hook", "jid", "with")]
 
 
 def list_differences(old: list[Any], new: list[Any], path: str) -> Iterator[str]:
@@ -118,13 +126,14 @@ def list_differences(old: list[Any], new: list[Any], path: str) -> Iterator[str]
     # Sessions are sorted by their random resources.
     if path.endswith("entries") and "session.list" not in path and positions != sorted(positions):
         yield f"{path}: has another order"
-    for item in missing:
-        similar = {index: list(differences(item, other, path)) for index, other in further.items()
-                   if kind_of(item) == kind_of(other)}
-        if similar:
-            closest = min(similar, key=lambda index: len(similar[index]))
-            del further[closest]
-            yield from similar[closest]
-        else:
-            yield f"{path}: missing {shown(item)}"
+    similar = [(at, index, list(differences(item, other, path))) for at, item in enumerate(missing)
+               for index, other in further.items() if kind_of(item) == kind_of(other)]
+    # The closest items are paired first, so that no item takes the partner of a later one.
+    changed = {}
+    for at, index, lines in sorted(similar, key=lambda pair: len(pair[2])):
+        if at not in changed and index in further:
+            changed[at] = lines
+            del further[index]
+    for at, item in enumerate(missing):
+        yield from changed.get(at, [f"{path}: missing {shown(item)}"])
     yield from (f"{path}: further {shown(item)}" for item in further.values())

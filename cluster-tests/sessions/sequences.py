@@ -75,7 +75,7 @@ SUBJECTS = {
         "node.show node.items", "pubsub pep"),
     "moderation": Subject(
         "user.ban user.unban user.banned report.list report.show report.dismiss admin.grant admin.revoke admin.list "
-        "audit", "report chat groupchat"),
+        "audit user.ban-many user.cleanups user.mute user.unmute user.muted", "report chat groupchat"),
 }
 # The configuration for an app has no passwords and no PubSub.
 APP_SUBJECTS = ["accounts", "accounts", "chats", "contacts", "devices", "devices", "groups", "moderation", "rooms",
