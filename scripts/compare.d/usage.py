@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import time
+from collections import Counter
 from pathlib import Path
 
 # Processes that use less of a core are at rest. Idle members renew their leases, which takes about a hundredth.
@@ -37,14 +38,19 @@ def cpu(pids: list[int]) -> float:
     return seconds
 
 
-def wake_ups(pids: list[int]) -> int:
-    """How often the running threads of these processes and their children have gone to sleep."""
-    count = 0
+def wake_ups_by_thread(pids: list[int]) -> Counter[str]:
+    """How often the running threads of these processes and their children have gone to sleep, by the threads' names."""
+    counts: Counter[str] = Counter()
     for pid in with_children(pids):
         for file in Path(f"/proc/{pid}/task").glob("*/status"):
             with contextlib.suppress(OSError):
-                count += int(file.read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0])
-    return count
+                fields = dict(line.split(":", 1) for line in file.read_text().splitlines())
+                counts[fields["Name"].strip()] += int(fields["voluntary_ctxt_switches"])
+    return counts
+
+
+def wake_ups(pids: list[int]) -> int:
+    return wake_ups_by_thread(pids).total()
 
 
 def resident(pid: int) -> int:

@@ -21,8 +21,10 @@ from servers import DOMAIN
 
 ITEMS = 5
 CHATTING = 20
-# A generator reports its progress so often, so its start is noticed that much later.
-PROGRESS_SECONDS = 1
+# The generators report their progress so often, which is the precision of the time that an item takes.
+PROGRESS_MILLISECONDS = 100
+# The start of the chatting generator is noticed at most so much later.
+START_SECONDS = 1
 PUBSUB = "xmlns='http://jabber.org/protocol/pubsub'"
 SERVICE, ROOM = f"pubsub.{DOMAIN}", f"hall@rooms.{DOMAIN}"
 # Clients wait so long for their next item, while the others log in on the same cores.
@@ -60,7 +62,8 @@ class Audience:
         self.generators = [
             Generator(self.bench, self.ending, self.cluster.load_command(
                 "audience", *source, "--items", ITEMS, "--first", number * self.each, "--clients", self.each, *PATIENCE,
-                *SOURCES, members=[first, *others[number:], *others[:number]],
+                *SOURCES, "--progress-interval", PROGRESS_MILLISECONDS,
+                members=[first, *others[number:], *others[:number]],
             ))
             for number in range(len(others))
         ]
@@ -88,22 +91,22 @@ class Audience:
 
         before = clean(chat(self.sizes.seconds).report())["latency_milliseconds"]
         first_seconds = deliver(0)
-        chat_seconds = math.ceil(first_seconds) + PROGRESS_SECONDS
+        chat_seconds = math.ceil(first_seconds) + START_SECONDS
         chatting = chat(chat_seconds)
         chatting.wait_until_working()
         second_seconds = deliver(1)
         during = clean(chatting.report())["latency_milliseconds"]
         detail = (f"{during['p99']:,.1f} ms against {before['p99']:,.1f} ms; longest {during['max']:,.0f} ms in "
-                  f"{chat_seconds} s of chat; the first reached all in {first_seconds:.0f} s, and the second, during "
-                  f"the chat, in {second_seconds:.0f} s")
+                  f"{chat_seconds} s of chat; the first reached all in {first_seconds:.1f} s, and the second, during "
+                  f"the chat, in {second_seconds:.1f} s")
         return during["p99"] / before["p99"], detail
 
-    def figure(self, title: str, detail: str) -> Figure:
+    def figure(self, title: str, detail: str, sentence: str = "") -> Figure:
         self.wait_for(ITEMS)
         reports = [generator.report() for generator in self.generators]
         wrong: Counter[str] = sum((Counter(faults(report)) for report in reports), Counter())
         return Figure(title, sum(report["logged_in"] for report in reports), FULL.receivers, 100_000, detail,
-                      is_more_better=True, faults=str(dict(wrong) or ""))
+                      is_more_better=True, faults=str(dict(wrong) or ""), sentence=sentence)
 
 
 def node(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
@@ -124,8 +127,12 @@ def node(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[F
     audience.cluster.members[0].kill()
     # So each client of that member has to come back.
     publish(ITEMS - 1)
-    detail = f"the last three items took {audience.wait_for(ITEMS):.0f} s after the kill"
-    yield audience.figure("clients that get each item of one node, once and in order, while a member is killed", detail)
+    seconds = audience.wait_for(ITEMS)
+    yield audience.figure(
+        "clients that get each item of one node, once and in order, while a member is killed",
+        f"the last three items took {seconds:.0f} s after the kill",
+        f"{audience.total:,} subscribers of a PubSub node got each item once and in order, although a cluster member "
+        f"was killed. The three items around the crash reached all of them within {seconds:.0f} seconds of it.")
 
 
 def room(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
@@ -140,7 +147,8 @@ def room(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[F
         audience.owner.send(f"<message to='{ROOM}' type='groupchat' id='said'>{content}</message>")
         audience.owner.read_until("said")
 
-    _, detail = audience.beside_chat(say)
+    slowdown, detail = audience.beside_chat(say)
+    yield Figure(f"others' p99 during a message to {audience.total:,}, against before", slowdown, 8, 3, detail)
     for number in range(2, ITEMS):
         say(number)
-    yield audience.figure("clients that get each message of one room, once and in order", f"others' p99 was {detail}")
+    yield audience.figure("clients that get each message of one room, once and in order", f"{ITEMS} messages")

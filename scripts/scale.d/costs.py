@@ -29,7 +29,7 @@ SLOWER_MAX = 1.1
 # The runs of each row of CPU time. The ratio of a single one is off by up to a tenth.
 RUNS = 5
 # The limit for archived messages is tighter, so their row has more runs.
-ARCHIVED_SLOWER_MAX, ARCHIVED_AIM, ARCHIVED_RUNS = 1.05, 0.9, 11
+ARCHIVED_SLOWER_MAX, ARCHIVED_RUNS = 1.05, 11
 # These rows of scripts/compare take minutes to prepare.
 HUGE = {features.HUGE, 2_000}
 # A short run before a row of memory. It loads the code, whose pages would count as memory of the clients.
@@ -72,12 +72,19 @@ def previous_archived(bench: Bench, sizes: Sizes, program: str | None) -> Iterat
     row = Row("CPU per archived message at full load", "us", cpu, "chat", "--clients", 100, "--sm",
               "--seconds", sizes.seconds)
     for figure in beside(bench, sizes, program, StentorArchive, [row], ARCHIVED_RUNS):
-        yield dataclasses.replace(figure, must=ARCHIVED_SLOWER_MAX, aim=ARCHIVED_AIM)
+        yield dataclasses.replace(figure, must=ARCHIVED_SLOWER_MAX)
 
 
 def previous_page(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
     row = Row("CPU per page of 50", "us", cpu, "archive", "--clients", 2, "--seconds", sizes.seconds / 2)
     yield from beside(bench, sizes, program, StentorArchive, [row])
+
+
+def previous_room(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    """The flood of `./scripts/benchmarks isolation`, without the chats."""
+    row = Row("CPU per delivery, a flood in a room of 200", "us", cpu, "rooms", "--clients", 200, "--occupants", 200,
+              "--senders", 1, "--window", 64, "--seconds", sizes.seconds / 2, *features.PATIENCE)
+    yield from beside(bench, sizes, program, StentorServicesKept, [row])
 
 
 def previous_cluster(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:

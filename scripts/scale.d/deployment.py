@@ -90,13 +90,11 @@ class Member:
 
 
 class Deployment:
-    """With `members` = 0, it is one server that is no cluster. `address` replaces that of the database, and
-    `program` the bench's `stentor`."""
+    """With `members` = 0, it is one server that is no cluster. `address` replaces that of the database."""
 
-    def __init__(self, bench: Bench, database: Database, members: int, address: str | None = None,
-                 program: str | None = None) -> None:
+    def __init__(self, bench: Bench, database: Database, members: int, address: str | None = None) -> None:
         self.bench, self.database, self.is_cluster = bench, database, members > 0
-        self.options = bench.options(program)
+        self.options = bench.options()
         self.folder = bench.place()
         password = self.folder / "password"
         password.write_text(f"{database.password}\n")

@@ -16,6 +16,8 @@ class Figure:
     is_more_better: bool = False
     # What went wrong while it was measured. Then the value does not count.
     faults: str = ""
+    # The result as a sentence, if the manual shows it.
+    sentence: str = ""
 
     def reaches(self, bound: float) -> bool:
         return not self.faults and (self.value >= bound if self.is_more_better else self.value <= bound)

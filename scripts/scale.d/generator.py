@@ -8,6 +8,9 @@ import subprocess
 from bench import Bench, Failed, Report, child
 from deployment import wait_for
 
+# The last progress lines are within so many characters.
+TAIL_CHARACTERS = 2_000
+
 
 class Generator:
     """It ends with `ending`. Its progress goes to a file, so that it never waits for a reader."""
@@ -20,7 +23,7 @@ class Generator:
 
     def count(self, name: str) -> int:
         """A number of the last progress line, such as `sent`."""
-        numbers = re.findall(rf" {name} (\d+)\b", self.errors.read_text())
+        numbers = re.findall(rf" {name} (\d+)\b", self.errors.read_text()[-TAIL_CHARACTERS:])
         return int(numbers[-1]) if numbers else 0
 
     def has_ended(self) -> bool:
@@ -34,6 +37,15 @@ class Generator:
 
     def wait_until_working(self) -> None:
         wait_for("the first message", self.is_working)
+
+    def is_ready(self) -> bool:
+        """Whether one with --start-on-input waits for its input."""
+        if self.has_ended():
+            raise Failed(f"stentor-load has ended: {self.errors.read_text()[-500:]}")
+        return "ready" in self.errors.read_text().splitlines()
+
+    def wait_until_ready(self) -> None:
+        wait_for("the logins", self.is_ready)
 
     def end_input(self) -> None:
         if self.process.stdin:

@@ -9,6 +9,7 @@ from typing import Any
 import capacity
 import chart
 import figures
+import isolation
 import operations
 import positions
 import published
@@ -26,7 +27,7 @@ CAPACITY = "capacity, in messages per second"
 # The text around the tables needs these columns.
 NEEDED_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
 # The rows of scripts/scale by which an operator sizes a deployment.
-SCALE_ROWS = ["logins", "overload", "sessions", "archives", "node", "room", "members", "takeover", "backup", "removal"]
+SCALE_ROWS = ["logins", "overload", "sessions", "node", "takeover"]
 # The title, the unit and the number of decimals of each figure of `positions`.
 POSITION_ROWS = {
     "cpu": ("CPU per position", "µs", 0),
@@ -38,6 +39,24 @@ POSITION_ROWS = {
     "dispatcher_bytes": ("traffic of the subscriber per position", "bytes", 0),
     "lost": (f"lost in a crash, of {positions.QUEUED} acknowledged positions", "", 0),
 }
+# The title, the unit and the number of decimals of each figure of `isolation`.
+ISOLATION_ROWS = {
+    "calm_p50": ("chats on a calm server, median", "ms", 1),
+    "calm_p99": ("chats on a calm server, p99", "ms", 1),
+    "flood_p50": ("chats during the flood, median", "ms", 1),
+    "flood_p99": ("chats during the flood, p99", "ms", 1),
+    "flood_rate": ("deliveries of the flood per second", "", 0),
+    "flood_server_share": ("CPU of the server during the flood", "%", 0),
+    "flood_client_share": ("CPU of the flood's clients", "%", 0),
+    "logins_p50": ("chats during the wave of logins, median", "ms", 1),
+    "logins_p99": ("chats during the wave of logins, p99", "ms", 1),
+    "logins_rate": ("logins of the wave per second", "", 0),
+    "logins_server_share": ("CPU of the server during the wave", "%", 0),
+    "logins_client_share": ("CPU of the wave's clients", "%", 0),
+    "faults": ("lost, duplicated, out of order or refused", "", 0),
+}
+# A ratio of these figures would say nothing.
+WITHOUT_RATIO = ["lost", "faults", *(key for key in ISOLATION_ROWS if key.endswith("_share"))]
 
 # The texts for each page, by the names of their marks.
 Blocks = dict[str, dict[str, str]]
@@ -50,6 +69,10 @@ def table(lines: list[list[str]]) -> str:
 
 def paragraph(text: str) -> str:
     return textwrap.fill(text, 120, break_long_words=False, break_on_hyphens=False) + "\n"
+
+
+def list_item(text: str) -> str:
+    return textwrap.fill(text, 120, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False)
 
 
 def microseconds(value: float) -> str:
@@ -100,12 +123,25 @@ def median_with_range(values: list[float], unit: str, decimals: int) -> str:
 
 
 def positions_table(servers: dict[str, Any]) -> str:
-    """Ends with the ratios of Stentor's medians to those of each other column."""
+    return rounds_table(servers, POSITION_ROWS, [name for name in servers if name != "Stentor"])
+
+
+def isolation_table(servers: dict[str, Any]) -> str:
+    return rounds_table(servers, ISOLATION_ROWS, [name for name in ("ejabberd", isolation.EARLIER) if name in servers])
+
+
+def ratio(ours: list[float], theirs: list[float]) -> str:
+    """The ratio of the medians, with at least two significant digits."""
+    value = statistics.median(ours) / statistics.median(theirs)
+    return f"{value:.2g}" if value < 0.1 else figures.number(value)
+
+
+def rounds_table(servers: dict[str, Any], rows: dict[str, tuple[str, str, int]], compared: list[str]) -> str:
+    """The median and range of each figure. Ends with the ratios of Stentor's medians to those of `compared`."""
     costs = {name: server["costs"] for name, server in servers.items()}
-    ours = costs.get("Stentor")
-    others = [name for name in costs if name != "Stentor"] if ours else []
+    others = compared if "Stentor" in costs else []
     lines = [["", *costs, *(f"ratio to {name}" for name in others)]]
-    for key, (title, unit, decimals) in POSITION_ROWS.items():
+    for key, (title, unit, decimals) in rows.items():
         rounds = {name: column[key] for name, column in costs.items() if key in column}
         if not rounds:
             continue
@@ -113,8 +149,8 @@ def positions_table(servers: dict[str, Any]) -> str:
             name: median_with_range(values, unit, decimals) for name, values in rounds.items()}
         ratios = dict.fromkeys(others, "")
         for name in others:
-            if key != "lost" and {name, "Stentor"} <= rounds.keys():
-                ratios[name] = figures.number(statistics.median(rounds["Stentor"]) / statistics.median(rounds[name]))
+            if key not in WITHOUT_RATIO and {name, "Stentor"} <= rounds.keys():
+                ratios[name] = ratio(rounds["Stentor"], rounds[name])
         lines.append([title, *cells.values(), *ratios.values()])
     return table(lines)
 
@@ -132,11 +168,13 @@ def summary(results: dict[str, Any]) -> str:
 
 def readme_block(results: dict[str, Any], capacities: dict[str, Any]) -> str:
     """`results` are those of the day. Without `capacities`, the table lacks that row."""
-    servers, users = results["servers"], results["sizes"]["users"]
+    servers, sizes = results["servers"], results["sizes"]
+    users = sizes["users"]
     text = (
         f"The cost of one of {users:,} users, who has two devices and sends 42 encrypted messages in "
-        f"[a day](docs/benchmarks.md#a-day) of {results['sizes']['day_seconds'] / 3600:.2g} hours. "
-        f"{peer_versions(servers)} are tuned, and use PostgreSQL. The CPU time includes the push notifications, and "
+        f"[a day](docs/benchmarks.md#a-day) of {sizes['day_seconds'] / 3600:.2g} hours. "
+        f"{peer_versions(servers)} are tuned, and use PostgreSQL. The CPU time is extrapolated from {sizes['runs']} "
+        f"slices of {sizes['slice_seconds']} seconds. It includes the push notifications, and "
         f"what an idle server uses, which counts less at the traffic of {users * BUSY_FACTOR:,} users.")
     headlines = day.markdown(servers, HEADLINES)
     if capacities:
@@ -197,20 +235,19 @@ def blocks(results: dict[str, Any]) -> Blocks:
 
 def scale_block(results: dict[str, Any]) -> str:
     """`results` are those of scripts/scale. The limits are the developers' own, and are left out."""
-    lines = ["| | measured | from |", "|---|---:|---|"]
+    items = []
     for name, row in results["rows"].items():
         if name not in SCALE_ROWS:
             continue
         if row["error"] or any(fields["faults"] for fields in row["figures"]):
             raise ValueError(f"the row `{name}` of ./scripts/scale has failed")
-        for fields in row["figures"]:
-            # The table of single operations has the CPU time of a message.
-            detail = "" if fields["title"].startswith("CPU of a message") else figures.cell(fields["detail"])
-            lines.append(f"| {fields['title']} | {figures.number(fields['value'])} | {detail} |".replace("|  |", "| |"))
+        items += [list_item(fields["sentence"]) for fields in row["figures"] if fields.get("sentence")]
+    if not items:
+        raise ValueError("the run has none of the rows that the manual shows")
     machine = results["machine"]
     conditions = (f"Measured in one run with Stentor {results['build']['version']}, on {machine['cores']} cores "
                   f"({machine['processor']}).")
-    return "\n".join([paragraph(conditions), *lines, ""])
+    return "\n".join([paragraph(conditions), *items, ""])
 
 
 def replaced(page: str, name: str, text: str) -> str:
@@ -258,6 +295,22 @@ def write_positions(root: Path, results: dict[str, Any]) -> list[str]:
         "other server's.")
     text = f"{paragraph(conditions)}\n{positions_table({name: measured[name] for name in names})}"
     return save(root, updated(root, {"docs/benchmarks.md": {"positions": text}}))
+
+
+def write_isolation(root: Path, results: dict[str, Any]) -> list[str]:
+    """Returns the names of the files. The table has no column of an earlier build."""
+    measured, sizes, machine = results["isolation"], results["sizes"], results["machine"]
+    names = [kind.name for kind in isolation.KINDS.values()]
+    if results["loads"] != isolation.LOADS or not measured.keys() >= set(names):
+        raise ValueError("the run lacks servers or rows: measure without --servers and --only")
+    conditions = (
+        f"Measured on {machine['date']} with Stentor {measured['Stentor']['version']}, {peer_versions(measured)}. Each "
+        f"server had {results['server_cores']} of {machine['cores']} cores ({machine['processor']}). Each figure is "
+        f"the median of {sizes['rounds']} interleaved rounds, with their range. In a round, the chats were measured "
+        f"for {sizes['seconds']:g} seconds in each state, which is about {sizes['seconds'] * sizes['rate']:,.0f} "
+        "messages. A ratio is Stentor's figure divided by ejabberd's.")
+    text = f"{paragraph(conditions)}\n{isolation_table({name: measured[name] for name in names})}"
+    return save(root, updated(root, {"docs/benchmarks.md": {"isolation": text}}))
 
 
 def write_scale(root: Path, results: dict[str, Any]) -> list[str]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import usage
-from bench import COMPARE, Bench, Failed, Report, clean, cpu_per_operation
+from bench import COMPARE, Bench, Report, clean, cpu_per_operation
 from database import Database
 from deployment import SPARE_SECONDS, Deployment
 from figures import Figure
@@ -40,9 +40,9 @@ def idle_share(cluster: Deployment, sizes: Sizes) -> float:
 
 
 @contextlib.contextmanager
-def running(bench: Bench, members: int, program: str | None = None) -> Iterator[Deployment]:
+def running(bench: Bench, members: int) -> Iterator[Deployment]:
     with contextlib.ExitStack() as ending:
-        cluster = Deployment(bench, Database(bench, ending, CONNECTIONS), members, program=program)
+        cluster = Deployment(bench, Database(bench, ending, CONNECTIONS), members)
         cluster.seed("--accounts", CLIENTS, "--active", 0, "--quiet")
         with cluster.running():
             yield cluster
@@ -88,16 +88,3 @@ def members(bench: Bench, sizes: Sizes, _ending: contextlib.ExitStack) -> Iterat
                            for count, cost in costs.items())
         yield Figure(f"{title}, {counts[-1]} members against {counts[0]}",
                      costs[counts[-1]][index] / costs[counts[0]][index], must, aim, detail)
-
-
-def previous_idle(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
-    """One cluster runs at a time, because a wake-up costs less on a core that another process has just used."""
-    if not program:
-        raise Failed("name the earlier program by --previous or STENTOR_PREVIOUS")
-    count = (FEW_MEMBERS if sizes.is_small else MEMBERS)[1]
-    shares = []
-    for stentor in (bench.stentor, program):
-        with running(bench, count, stentor) as deployment:
-            shares.append(idle_share(deployment, sizes))
-    yield Figure(f"CPU of {count} members while nobody acts, against the earlier program", shares[0] / shares[1],
-                 0.5, 0.2, f"{shares[0]:.1f} % of a core against {shares[1]:.1f} %")

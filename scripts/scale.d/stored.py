@@ -78,7 +78,9 @@ def takeover(stores: Stores) -> Iterator[Figure]:
 
     large, small = stores.both(3, once)
     yield Figure(f"time of a takeover, {stores.accounts()}", large / small, 1.5, 1.5,
-                 f"{large:.1f} s against {small:.1f} s")
+                 f"{large:.1f} s against {small:.1f} s",
+                 sentence=f"A failover took {large:.1f} seconds with {stores.sizes.accounts:,} stored accounts, and "
+                          f"{small:.1f} seconds with {FEW_ACCOUNTS:,}.")
 
 
 def pages(stores: Stores) -> Iterator[Figure]:

@@ -46,7 +46,10 @@ def logins(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator
     with database.far_away(FAR_MILLISECONDS) as address:
         far, far_statements = storm(accounts, address)
     yield Figure(f"logins a second, database {FAR_MILLISECONDS} ms away against 0 ms", far / near, 0.7, 0.9,
-                 f"{far:,.0f} against {near:,.0f}, {sizes.storm} at a time", is_more_better=True)
+                 f"{far:,.0f} against {near:,.0f}, {sizes.storm} at a time", is_more_better=True,
+                 sentence=f"With {sizes.storm} clients logging in at a time, a server handled {far:,.0f} logins per "
+                          f"second while its database was {FAR_MILLISECONDS} ms away, and {near:,.0f} with a "
+                          "local one.")
     yield Figure("statements for a login in a storm", max(near_statements, far_statements), 4, 1,
                  f"{near_statements:.2f} at 0 ms, {far_statements:.2f} at {FAR_MILLISECONDS} ms")
 
@@ -100,6 +103,9 @@ def sessions(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
         f"{sum(report['operations'] for report in reports):,} messages; longest wait for an acknowledgement "
         f"{waited / 1e3:.1f} s; {memory / total / 1e3:.0f} kB for each session",
         is_more_better=True, faults=str(dict(wrong) or ""),
+        sentence=f"{sizes.members} cluster members held {total:,} TLS sessions with contacts, at "
+                 f"{memory / total / 1e3:.0f} kB each. When one member was killed, its {victims:,} clients were back "
+                 f"in {back:.0f} seconds, and no acknowledgement took longer than {waited / 1e3:.1f} seconds.",
     )
 
 
@@ -107,7 +113,7 @@ def follow(holds: Callable[[], bool], progress: Callable[[], str], seconds_max: 
     """Waits, with progress, and returns the seconds that it took."""
     began = shown = time.monotonic()
     while not holds() and time.monotonic() - began < seconds_max:
-        time.sleep(0.5)
+        time.sleep(0.1)
         if time.monotonic() - shown > 10:
             shown = time.monotonic()
             say(progress())
@@ -150,7 +156,9 @@ def overload(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
     rate, offered = report["operations_per_second"], report["check"]["sent"] / sizes.seconds
     yield Figure("messages delivered at twice the sustainable load, against the peak", rate / peak, 0.8, 0.95,
                  f"{rate:,.0f} a second against {peak:,.0f}; {offered:,.0f} were offered",
-                 is_more_better=True, faults=str(faults(report) or ""))
+                 is_more_better=True, faults=str(faults(report) or ""),
+                 sentence=f"A server with a peak of {peak:,.0f} messages per second still delivered {rate:,.0f} when "
+                          f"its clients offered {offered:,.0f}.")
     # The backlog grows for half of the run. So a queue without a bound ends twice as long as after a quarter.
     early, most = max(memory[:len(memory) // 4]), max(memory)
     yield Figure("most memory at twice the load, against that in the first quarter", most / early, 1.25, 1.25,
