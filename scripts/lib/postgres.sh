@@ -163,6 +163,7 @@ pool() {
 		pidfile = $dir/pid
 		listen_port = 6432
 		auth_type = any
+		admin_users = stentor
 		pool_mode = ${POOL_MODE:-session}
 		default_pool_size = ${POOL_SIZE:-20}
 	END
