@@ -37,9 +37,7 @@ def call(operation: str, fields: dict[str, Any]) -> str:
         try:
             return post(operation, fields)
         except HTTPError as error:
-            # With a key, 409 can mean that an earlier attempt is still running.
-            is_running = error.code == 409 and "idempotency_key" in fields
-            if not (is_running or error.code == 429 or error.code >= 500):
+            if error.code != 429 and error.code < 500:
                 raise
             time.sleep(float(error.headers.get("Retry-After", seconds)))
         except OSError:
