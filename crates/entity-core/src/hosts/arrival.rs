@@ -71,7 +71,7 @@ impl Hosts {
     fn is_passed_to_other_server(&self, from: &Jid, to: &Jid) -> bool {
         self.components.get(from.domain()).is_some_and(|component| component.is_federated)
             && !self.components.contains_key(to.domain())
-            && matches!(self.entity_of(to), Some(EntityKey::Domain(_)))
+            && self.is_remote(to)
     }
 
     /// Routes the error for a stanza that no entity gets. If the stanza is a message that would have been stored, the

@@ -100,6 +100,11 @@ impl Hosts {
         }
     }
 
+    /// True if this address is at another server, or at a component.
+    pub fn is_remote(&self, address: &Jid) -> bool {
+        matches!(self.entity_of(address), Some(EntityKey::Domain(_)))
+    }
+
     /// The entity that handles this stanza. `key` is responsible for the stanza's address. At a publish-subscribe
     /// service, the node or the shard that the stanza names handles it. The report of a new, changed or removed member
     /// goes to the host's groups.

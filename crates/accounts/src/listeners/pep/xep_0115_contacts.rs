@@ -10,7 +10,7 @@ use super::xep_0115_interests::{caps_hash, parse_interests, wants};
 use super::{PepListener, PepView};
 use crate::user::bare_presence;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{EntityKey, Now};
+use stentor_engine::Now;
 use stentor_entity_core::hosts::NotifyInterests;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, PresenceType, Stanza, ns};
@@ -259,9 +259,12 @@ impl PepView<'_> {
             self.out.ensure_timer(SUSPECT_TIMEOUT, super::SUSPECT_CLIENTS_TIMER);
         }
         let is_seen = self.roster().get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to());
-        let is_remote = || matches!(self.hosts().entity_of(from), Some(EntityKey::Domain(_)));
         let is_available = presence.presence_type() == PresenceType::Available;
-        if is_available && is_seen && is_remote() && self.contact_clients.record_presence(from, presence) {
+        if is_available
+            && is_seen
+            && self.hosts().is_remote(from)
+            && self.contact_clients.record_presence(from, presence)
+        {
             self.discover_contact_interests(from);
         }
     }

@@ -4,7 +4,7 @@
 
 use crate::user::User;
 use crate::user::feature::{ProtocolFeature, StanzaDirection};
-use stentor_engine::{CommandReply, Effects, EntityKey, Now};
+use stentor_engine::{CommandReply, Effects, Now};
 use stentor_entity_core::account_model::{GUEST_CREDENTIALS, SUSPENDED};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, is_guest, ns};
 
@@ -23,8 +23,7 @@ fn guard(user: &User, direction: StanzaDirection, stanza: &Stanza) -> Option<Sta
     }
     let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
     let is_remote = other.is_some_and(|other| {
-        matches!(user.hosts.entity_of(other), Some(EntityKey::Domain(_)))
-            || user.hosts.are_different_tenants(other.domain(), user.jid.domain())
+        user.hosts.is_remote(other) || user.hosts.are_different_tenants(other.domain(), user.jid.domain())
     });
     let is_registration = direction == StanzaDirection::Sent
         && stanza.iq_type() == IqType::Set

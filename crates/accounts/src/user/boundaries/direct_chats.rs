@@ -3,7 +3,7 @@
 //! The sender decides, because only it can tell a client's stanza from one that a backend sends in the account's name.
 
 use crate::user::{Resource, User, is_marker};
-use stentor_engine::{Effects, EntityKey};
+use stentor_engine::Effects;
 use stentor_entity_core::delivery::DedupKey;
 use stentor_entity_core::node_model::changes::enrolled_others;
 use stentor_entity_core::node_model::{PubSubError, action_element};
@@ -145,8 +145,7 @@ impl User {
     /// server decides that itself, since it knows who has asked for a subscription. A personal node can do neither.
     fn enrols_others(&self, stanza: &Stanza) -> bool {
         let is_change = stanza.kind() == StanzaKind::Iq && stanza.iq_type() == IqType::Set;
-        let is_remote = |to| matches!(self.hosts.entity_of(to), Some(EntityKey::Domain(_)));
-        if !is_change || !stanza.to().is_some_and(is_remote) {
+        if !is_change || !stanza.to().is_some_and(|to| self.hosts.is_remote(to)) {
             return false;
         }
         let Some(payload) = stanza.child("pubsub", ns::PUBSUB_OWNER) else { return false };

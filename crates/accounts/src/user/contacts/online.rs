@@ -13,7 +13,7 @@ use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{Effects, EntityKey, Now, StoredRecord};
+use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::ONLINE;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{Jid, PresenceType};
@@ -125,7 +125,7 @@ impl User {
 
     /// True if somebody who sees the resource would stay connected if the resource were lost with this process.
     fn is_visible_remotely(&self, resource: &Resource) -> bool {
-        let is_remote = |jid: &Jid| matches!(self.hosts.entity_of(jid), Some(EntityKey::Domain(_)));
+        let is_remote = |jid: &Jid| self.hosts.is_remote(jid);
         let has_others = self.hosts.federation.is_some() || !self.hosts.components.is_empty();
         self.hosts.is_clustered
             || has_others

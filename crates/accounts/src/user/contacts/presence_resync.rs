@@ -148,10 +148,7 @@ impl User {
     pub(crate) fn resync_after_restart(&mut self, now: Now, shown: &[Jid], effects: &mut Effects) {
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
             self.emit(now, AccountFact::RemoteClientsRestored(shown), effects);
-            let is_remote = |hosts: &Hosts, contact: &BareJid| {
-                matches!(hosts.entity_of(&contact.to_jid()), Some(EntityKey::Domain(_)))
-            };
-            self.schedule_resync_with(is_remote, effects);
+            self.schedule_resync_with(|hosts, contact| hosts.is_remote(&contact.to_jid()), effects);
         }
     }
 
@@ -272,11 +269,10 @@ impl User {
     /// True if this is duplicate presence about the end of a resource, which clients already know. Only members of
     /// this cluster are assumed to send duplicates. Presence from a client or another server is always delivered.
     pub(crate) fn check_duplicate_unavailable(&mut self, now: Now, presence: &Stanza) -> bool {
-        let is_remote = |from: &Jid| matches!(self.hosts.entity_of(from), Some(EntityKey::Domain(_)));
         self.hosts.is_clustered
             && self.recent_unavailable.check_duplicate(now, presence)
             && !DirectedPresenceMarker::is_in(presence)
-            && !presence.from().is_some_and(is_remote)
+            && !presence.from().is_some_and(|from| self.hosts.is_remote(from))
     }
 
     /// Marks `unavailable` that a client directs to an account of this cluster, so that it never counts as a duplicate.

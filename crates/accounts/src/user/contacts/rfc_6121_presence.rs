@@ -8,7 +8,7 @@ use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, Resource, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::RouteTarget;
 use stentor_entity_core::stanza::xep_0203_delay;
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError};
@@ -187,7 +187,7 @@ impl User {
                 None if probe.id() == Some(RESYNC_PROBE_ID) => {
                     let all: Vec<Stanza> = self.current_presences().chain(self.ended_presences()).collect();
                     // Another server that has lost its state needs a response in any case.
-                    let is_remote = matches!(self.hosts.entity_of(from), Some(EntityKey::Domain(_)));
+                    let is_remote = self.hosts.is_remote(from);
                     if all.is_empty() && is_remote { self.full_presence(probe) } else { all }
                 }
                 None => self.full_presence(probe),

@@ -20,7 +20,7 @@ use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use leaving::PendingLeave;
 use occupants::{PingState, RemoteOccupant};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::remote::ConnectionLossNotice;
 use stentor_entity_core::stanza::xep_0045_status::{SELF_PRESENCE, TECHNICAL_REMOVAL};
@@ -86,8 +86,7 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(address) = presence.to().and_then(Jid::to_full) else { return };
-        let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(EntityKey::Domain(_)));
-        if !is_remote {
+        if !self.hosts.is_remote(&address.to_jid()) {
             return;
         }
         let Some(resource) = self.resources.get_mut(index) else { return };

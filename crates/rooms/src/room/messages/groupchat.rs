@@ -3,7 +3,7 @@
 use crate::room::lifecycle::{RoomLifecycle, RoomSubject};
 use crate::room::occupants::stamp;
 use crate::room::{Participant, Room, RoomFact};
-use stentor_engine::{Effects, EntityKey, ForwardOutcome, Now};
+use stentor_engine::{Effects, ForwardOutcome, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::{PredecessorRemoval, RoomUserRemoval};
 use stentor_entity_core::room_model::{OccupantRole, PrivateMessagePolicy, has_content, is_subject};
@@ -184,7 +184,7 @@ impl Room {
         if is_storable
             && let Some((from, to)) = &original
             && let Some(client) = clients.first()
-            && matches!(self.hosts.entity_of(client), Some(EntityKey::Domain(_)))
+            && self.hosts.is_remote(client)
         {
             self.remote_relays.record(client.to_bare(), speaker.address.to_jid(), (from, to, reflected.id()));
         }

@@ -2,7 +2,7 @@
 
 use crate::room::Room;
 use crate::room::rights::RoomActor;
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
 use stentor_entity_core::stanza::limit;
@@ -82,7 +82,7 @@ impl Room {
             return Err(StanzaCondition::Forbidden.into());
         }
         // XEP-0175 2: a guest cannot reach other servers, also not by way of a room.
-        let is_remote = matches!(self.hosts.entity_of(&invited), Some(EntityKey::Domain(_)));
+        let is_remote = self.hosts.is_remote(&invited);
         if is_guest(&inviter.user) && is_remote {
             return Err(StanzaCondition::Forbidden.into());
         }

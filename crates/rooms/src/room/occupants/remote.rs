@@ -20,7 +20,7 @@ pub(crate) struct RemoteActivity {
 impl Room {
     /// True if a client belongs to another server.
     pub(crate) fn is_remote(&self, client: &FullJid) -> bool {
-        matches!(self.hosts.entity_of(&client.to_jid()), Some(EntityKey::Domain(_)))
+        self.hosts.is_remote(&client.to_jid())
     }
 
     /// The entity of these clients of one domain, if that is another server or a component.

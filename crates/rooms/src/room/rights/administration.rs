@@ -8,7 +8,7 @@ use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::room_model::{AffiliationRecord, OccupantRole, RoomAffiliation};
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
@@ -49,8 +49,8 @@ impl Room {
             .try_fold(query, |query, list| self.append_admin_list(request, list, query))?;
         let list = query.build();
         // Other servers refuse large stanzas. Everybody else gets the whole list, because few clients ask for a next page.
-        let is_of_other_server = matches!(self.hosts.entity_of(request.from), Some(EntityKey::Domain(_)))
-            && !self.hosts.components.contains_key(request.from.domain());
+        let is_of_other_server =
+            self.hosts.is_remote(request.from) && !self.hosts.components.contains_key(request.from.domain());
         let page = if is_of_other_server { requested_page(&list, request.payload)? } else { None };
         Ok(IqResponse::Payload(page.unwrap_or(list)))
     }

@@ -10,7 +10,7 @@ use crate::user::User;
 use crate::user::contacts::bare_presence;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::stanza::xep_0045_status::codes;
 use stentor_entity_core::state::stored;
@@ -164,7 +164,7 @@ impl User {
         directed: &BTreeSet<Jid>,
         effects: &mut Effects,
     ) {
-        let is_remote = |to: &&Jid| matches!(self.hosts.entity_of(to), Some(EntityKey::Domain(_)));
+        let is_remote = |to: &&Jid| self.hosts.is_remote(to);
         let others = directed.iter().filter(is_remote).filter(|to| !self.sees_presence(to));
         for address in others.filter_map(Jid::to_full).collect::<Vec<_>>() {
             self.rooms.remote_occupants.watch_leaving(Some(now), client.clone(), address);
