@@ -48,16 +48,15 @@ impl User {
         if self.hosts.is_clustered {
             return;
         }
+        let remote_clients: Vec<String> =
+            self.all_listeners().remote_clients().into_iter().map(Jid::to_string).collect();
         for index in 0..self.resources.len() {
             self.persist_handled(now, index, effects);
-            let Some((stream, mut record)) =
-                self.resources.get(index).and_then(|resource| suspended(now, resource))
-            else {
-                continue;
-            };
-            record.remote_clients =
-                self.all_listeners().remote_clients().into_iter().map(Jid::to_string).collect();
-            effects.put(SUSPENDED, stream.to_string(), stored::encode(&record));
+            if let Some(resource) = self.resources.get(index)
+                && let Some((stream, record)) = suspended(now, resource, &remote_clients)
+            {
+                effects.put(SUSPENDED, stream.to_string(), stored::encode(&record));
+            }
         }
     }
 
@@ -129,7 +128,11 @@ impl User {
 }
 
 /// `None` if the stream cannot be resumed.
-fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream)> {
+fn suspended(
+    now: Now,
+    resource: &Resource,
+    remote_clients: &[String],
+) -> Option<(StreamId, SuspendedStream)> {
     let ResourceSnapshot { since, presence, is_interested, directed, management, log_position, properties } =
         resource.snapshot();
     let StreamManagementSnapshot { stream, max, unmanaged, .. } =
@@ -153,7 +156,7 @@ fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream
         acknowledged: queue.acknowledged().0,
         unacknowledged: copies.map(|copy| (text(&copy.stanza), copy.entry.map(|id| id.0))).collect(),
         unread: resource.unread.iter().map(|id| id.0).collect(),
-        remote_clients: Vec::new(),
+        remote_clients: remote_clients.to_vec(),
     };
     Some((stream, suspended))
 }
