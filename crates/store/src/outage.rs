@@ -20,8 +20,11 @@ pub struct OutageLogger(Mutex<OutageState>);
 impl OutageLogger {
     /// Records that a connection has failed several times in a row. The first of these calls began at `since`.
     pub fn record_failure(&self, error: &dyn Display, since: Instant) {
-        self.0.lock().silent_since.get_or_insert_with(Instant::now);
-        let lasted = self.0.lock().fail(since, Instant::now());
+        let now = Instant::now();
+        let mut state = self.0.lock();
+        state.silent_since.get_or_insert(now);
+        let lasted = state.fail(since, now);
+        drop(state);
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::warn!(
                 reason = %error, seconds,
