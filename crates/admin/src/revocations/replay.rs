@@ -130,10 +130,7 @@ impl AdminContext {
         let folders = Vec::from_iter(backups.as_deref());
         let plan = RestorePlan::new(self.administration.store(), &self.revocations.journal, &folders).await?;
         for problem in &plan.warnings {
-            tracing::warn!(
-                problem,
-                "the record of revocations is incomplete; a restore may not keep all of them"
-            );
+            tracing::warn!(problem, "a restore may not keep all revocations; see the problem field");
         }
         // `stentor restore` has done this. The tools of a database or of a virtual machine have not.
         if plan.journal_position() > plan.position {
