@@ -72,19 +72,21 @@ impl ArbiterDriver for LocalArbiter {
         };
         let Some(event) = injected_bugs::corrupt_event(event) else { return MailboxResult::Accepted };
         self.count_event(&event);
+        let delivery = match (key, &event) {
+            (EntityKey::User(_), EntityEvent::Relay(stanza)) if audience::is_delivery(stanza) => Some(stanza),
+            _ => None,
+        };
         // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
         // by the backlog.
         let is_of_client = matches!((key, &event), (EntityKey::User(_), EntityEvent::Session(..)));
-        let is_counted = match handle.gate.admit(event.is_gated() && !is_of_client) {
+        // Nobody repeats a refused delivery, and an arbiter that has waited for the CPU finds thousands for one account.
+        // They are limited by pacing, and by the backlog.
+        let is_refusable = event.is_gated() && !is_of_client && delivery.is_none();
+        let is_counted = match handle.gate.admit(is_refusable) {
             Ok(is_counted) => is_counted,
             Err(why) => return MailboxResult::Rejected(why, event),
         };
-        let audience = match (key, &event) {
-            (EntityKey::User(_), EntityEvent::Relay(stanza)) if audience::is_delivery(stanza) => {
-                self.pacer.queue.audience_to_wait_for(stanza)
-            }
-            _ => None,
-        };
+        let audience = delivery.and_then(|stanza| self.pacer.queue.audience_to_wait_for(stanza));
         if let EntityEvent::Relay(stanza) | EntityEvent::Forward(ForwardedStanza { stanza, .. }) = &event {
             self.pacer.record_stanza(stanza);
         }
