@@ -162,7 +162,12 @@ export default {
   },
 
   async "key-zero"(scene) {
-    const page = await scene.open();
+    const [page, other] = await encryptedChat(scene);
+    await page.evaluate(() => {
+      window.converse.env.u.getRandomInt = () => 0;
+    });
+    await say(page, "secret");
+    await sees(other, "secret");
     await hasSent(page, 'preKeyId="1"');
     assert.ok(!page.sent.some((frame) => frame.includes('preKeyId="0"')));
   },
