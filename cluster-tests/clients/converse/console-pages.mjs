@@ -24,8 +24,8 @@ export async function fill(page, fields) {
   }
 }
 
-// Clicks the box whose label begins with this text.
-export const tick = (page, label) => page.$$eval("[type=checkbox]", (boxes, label) => boxes.find(
+// Clicks the box whose label begins with this text. In one step, because a search replaces the boxes.
+export const tick = (page, label) => page.evaluate((label) => [...document.querySelectorAll("[type=checkbox]")].find(
   (box) => (box.ariaLabel ?? box.labels[0].textContent).startsWith(label)).click(), label);
 
 // The page fits a phone and a desktop, and axe-core finds nothing in it.

@@ -28,8 +28,10 @@ async function story(step) {
   await operate("group", "create", `sales@${SECOND}`, "--name", "Sellers");
   const page = await enter(link);
 
-  const focused = await page.waitForSelector(".concerns a");
-  await focused.focus();
+  await page.waitForFunction(() => {
+    document.querySelector(".concerns a")?.focus();
+    return document.activeElement.matches(".concerns a");
+  });
   await operateWithWarning("domain", "create", "third.example");
   await shows(page, ".concerns", "third.example");
   assert.ok(await page.evaluate(() => document.activeElement.matches(".concerns a")), "the refresh has taken the focus away");
