@@ -76,6 +76,7 @@ STILL_RESTRICTED = [r': further \{.*("condition": "|xmpp-stanzas\})forbidden"',
                     r'(: missing \{"<": "message", "@from|chat\.list > .*: missing .*"from)": "\w+@rooms\.']
 # Before the upgrade is finished, the status is 409.
 REFUSED = r"result > (status: was 200, is (409|422)|exit code: was 0, is 1)$"
+FAILURE_KEYS = ["skipped", "bad_rows", "failure"]
 
 
 def naming(person: str, step: str) -> str:
@@ -93,13 +94,21 @@ def objects_in(value: Any) -> Iterator[dict[str, Any]]:
 
 
 def are_failures_reported(_match: re.Match[str], history: History) -> bool:
-    """True if each audit entry that is no longer done has a call of its own that skipped accounts or had bad rows."""
+    """True if each audit entry that is no longer done has a call of its own whose result reports a failure."""
     done = {entry["id"] for entry in objects_in(history.old[-1]["result"]) if entry.get("outcome") == "done"}
     failed = Counter(entry["operation"] for entry in objects_in(history.new[-1]["result"])
                      if entry.get("outcome") == "failed" and entry["id"] in done)
     reported = Counter(step["operation"] for step, observed in zip(history.steps, history.old, strict=True)
-                       if any(one.get("skipped") or one.get("bad_rows") for one in objects_in(observed["result"])))
+                       if any(one.get(key) for one in objects_in(observed["result"]) for key in FAILURE_KEYS))
     return bool(failed) and failed <= reported
+
+
+def are_repeats_omitted(match: re.Match[str], history: History) -> bool:
+    """True if the audit log lacks no more entries than the token has repeated calls for a target."""
+    calls = [(step["operation"], step["fields"].get("jid") or step["fields"].get("room"))
+             for step in history.steps if "operation" in step and not step.get("is_command")]
+    targeted = [call for call in calls if call[1]]
+    return 0 < int(match["old"]) - int(match["new"]) <= len(targeted) - len(set(targeted))
 
 
 def is_group_only_in_bad_rows(match: re.Match[str], history: History) -> bool:
@@ -199,6 +208,17 @@ CORRECTIONS = [
                after=[], holds=are_failures_reported,
                lines=[r' > audit > result > (body > entries|output) > '
                       r'(outcome: was "done", is "failed"|error: was null, is "<sentence>")$']),
+    Correction("a token's repeated read is audited once", CHANGELOG.name, "only the first of a day for each target",
+               after=[], holds=are_repeats_omitted, diverges=True,
+               lines=[r" > audit > result > \w+ > (entries > )?id: was (?P<old>\d+), is (?P<new>\d+)$"]),
+    Correction("online means connected", CHANGELOG.name, "Online means connected",
+               after=['"restart"|"lose link"', '"announce".*"online": true'], diverges=True,
+               lines=[r" > announce > result > \w+ > sent: was (?P<old>\d+), is (?P<new>\d+)$"],
+               holds=lambda match, _history: int(match["new"]) < int(match["old"])),
+    Correction("friends have no request waiting", "docs/accounts.md", "(contact list) without a request",
+               after=["<presence id='$id' type='subscribe'", r'"user\.befriend"'],
+               lines=[r': (missing |lacks \S+presence: \[)\{"<": "presence", [^}]*"@id": "(?P<id>step\d+)",'
+                      r' [^}]*"@type": "subscribe"\}\]?$']),
     Correction("a bad row creates no group", CHANGELOG.name, "leaves out a group that only bad rows name", after=[],
                lines=[r' > sheet\.import > result > \w+ > new_groups: missing "(?P<group>\w+)"$'],
                holds=is_group_only_in_bad_rows),
