@@ -95,7 +95,10 @@ fn moves_to_postgres(from: &TestCluster) -> Result {
     let moved = backup(from)?;
     assert!(moved.matches("<log:entry ").count() >= 2 * MESSAGES, "each message is in two archives");
     to.restore(&moved)?;
-    assert!(rows(&backup(&to)?) == rows(&moved));
+    let mut restored = rows(&backup(&to)?);
+    // The restore has left its own entry for the audit log, which the next start writes.
+    restored.retain(|row| !row.contains("revocations kept: 0") || moved.contains(row));
+    assert!(restored == rows(&moved));
     to.start(&["a"])?;
     check_retained_domain(&to)
 }
