@@ -265,7 +265,13 @@ mod tests {
     fn each_sender_has_an_allowance_that_refills() {
         let table = CongestionTable::default();
         let now = Instant::now();
-        let taken = |sender, at| (0..100).filter(|_| table.take_allowance(sender, at)).count();
+        let taken = |sender, at| {
+            let mut admitted = 0;
+            for _ in 0..100 {
+                admitted += usize::from(table.take_allowance(sender, at));
+            }
+            admitted
+        };
         assert_eq!(taken("troll@a.example", now), ALLOWANCE_BURST as usize);
         assert_eq!(taken("ann@a.example", now), ALLOWANCE_BURST as usize);
         assert_eq!(taken("troll@a.example", now + ALLOWANCE_INTERVAL), 1);

@@ -56,7 +56,7 @@ struct AccountErasure<'a> {
     search: RelayedSearch<'a>,
     /// The addresses of the person's rooms.
     rooms: BTreeSet<String>,
-    /// Those who have sent anything to one of these rooms. `None` if that is not known.
+    /// The addresses of all senders in these rooms. `None` if the list is not known.
     room_senders: Option<BTreeSet<String>>,
 }
 
