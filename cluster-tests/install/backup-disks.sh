@@ -1,12 +1,6 @@
 # shellcheck shell=bash
 # The part of newcomer.sh that follows docs/backup.md to another disk, and to a folder below /home.
 
-# prints PATTERN COMMAND...: true if the command prints the pattern, whatever its exit code. Otherwise shows its output.
-prints() {
-    "${@:2}" >printed 2>&1 || true
-    grep -- "$1" printed || { cat printed; false; }
-}
-
 # move_backups FOLDER [HEADING]: follows the page with this folder, after the steps below HEADING. `stentor check` must warn
 # until the unit is changed, and not afterwards.
 move_backups() {

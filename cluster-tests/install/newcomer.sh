@@ -22,11 +22,8 @@ chat() {
     python3 "$HERE/chat.py" "$@"
 }
 
-# The certificate that clients of a port get, which must be valid for the domain.
-certificate() {
-    openssl s_client -connect "example.org:$1" -servername example.org -verify_hostname example.org \
-        -verify_return_error </dev/null 2>/dev/null | openssl x509 -noout -serial
-}
+# The end of the log tells what has failed, and the journal often tells why.
+trap '[ $? = 0 ] || journalctl --no-pager --output cat --unit stentor --lines 15' EXIT
 
 follow install.md "3. Open the ports" first
 follow install.md "4. Install" first
@@ -90,8 +87,12 @@ chat to-absent
 systemctl restart stentor
 chat catch-up
 
-step "A renewed certificate"
-before=$(certificate 5223)
+step "A renewed certificate, with the name of the rooms"
+# The server keeps a young certificate if a renewal would add no name. So a name comes into DNS, after the CA has refused it.
+eventually prints "problem: .*rooms.example.org" stentor certificate show example.org
+echo 'rooms.example.org. A 192.0.2.10' >>example.zone
+kill -HUP "$(cat nsd.pid)"
+eventually getent hosts rooms.example.org
 chat stay /run/stay &
 staying=$!
 until [ -e /run/stay ]; do
@@ -99,11 +100,8 @@ until [ -e /run/stay ]; do
     sleep 0.1
 done
 stentor certificate renew example.org
-for _ in $(seq 600); do
-    [ "$(certificate 5223)" = "$before" ] || break
-    sleep 0.1
-done
-[ "$(certificate 5223)" != "$before" ] || { echo "the old certificate is still there"; exit 1; }
+eventually prints "names: .*rooms.example.org" stentor certificate show example.org
+openssl s_client -connect example.org:5223 -servername example.org -verify_hostname rooms.example.org -verify_return_error </dev/null
 rm /run/stay
 wait $staying
 chat both
@@ -233,7 +231,7 @@ systemd-analyze --no-pager security stentor.service | tail -n 1
 
 step "A removal stops the server, and leaves a configured coturn alone"
 apt-get remove --yes stentor >/dev/null
-! systemctl is-active stentor
+[ "$(systemctl is-active stentor)" = inactive ]
 [ "$(systemctl is-enabled coturn)" = enabled ]
 dpkg --install "$HERE"/first/*.deb
 
@@ -245,7 +243,7 @@ apt-get remove --yes stentor >/dev/null
 touch /var/backups/stentor/kept
 apt-get purge --yes stentor >/dev/null
 [ ! -e /etc/stentor ] && [ ! -e /var/lib/stentor ] && [ -e /var/backups/stentor/kept ]
-! getent passwd stentor
+[ -z "$(getent passwd stentor)" ]
 [ -z "$(find / -xdev -name '*stentor*' -not -path "$HERE/*" -not -path '/var/backups/*' -not -path '/proc/*' \
     -not -path '/var/log/*' -not -path '/var/cache/*' -not -path '/run/*' -not -path '/var/lib/ufw/*' | tee left)" ] || { cat left; exit 1; }
 

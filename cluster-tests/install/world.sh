@@ -39,6 +39,12 @@ eventually() {
     "$@"
 }
 
+# prints PATTERN COMMAND...: true if the command prints the pattern, whatever its exit code. Otherwise shows its output.
+prints() {
+    "${@:2}" >printed 2>&1 || true
+    grep -- "$1" printed || { cat printed; false; }
+}
+
 # The one thing that a command of the page asks for is a password. The authority is that of this world.
 cat >/usr/local/bin/sudo <<'SUDO'
 #!/bin/sh
