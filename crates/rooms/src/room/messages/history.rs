@@ -139,12 +139,7 @@ impl RoomHistory {
     }
 
     /// The messages that a client asks for, at most `most`, oldest first. The room stamps them with their times.
-    pub(crate) fn select(
-        &self,
-        request: HistoryRequest,
-        most: usize,
-        room: &BareJid,
-    ) -> Vec<(LogId, Stanza)> {
+    pub(crate) fn select(&self, request: HistoryRequest, most: usize, room: &BareJid) -> Vec<RoomMessage> {
         let mut left = request.characters;
         let mut chosen = Vec::new();
         let newest_first = self.messages.iter().rev().skip_while(|message| message.id > request.until);
@@ -155,7 +150,7 @@ impl RoomHistory {
             }
             let Some(rest) = left.checked_sub(stanza.size()) else { break };
             left = rest;
-            chosen.push((message.id, stanza));
+            chosen.push(RoomMessage { stanza, ..*message });
         }
         chosen.reverse();
         chosen
@@ -196,7 +191,7 @@ mod tests {
             let join = Element::parse(&join, "").expect("XML");
             let got = recent().select(HistoryRequest::parse(join.root(), NOW), 8, &room());
             let bodies: Vec<String> =
-                got.iter().filter_map(|(_, stanza)| stanza.child_text("body")).collect();
+                got.iter().filter_map(|message| message.stanza.child_text("body")).collect();
             let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
             assert_eq!(bodies, expected, "{history}");
         };

@@ -7,13 +7,14 @@ use crate::room::messages::HistoryRequest;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::protocol::occupant_session::OccupantSignal;
+use stentor_entity_core::room_model::RoomMessage;
 use stentor_entity_core::stanza::xep_0203_delay;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{FullJid, Stanza, ns};
 
 /// The history for one entering client.
 pub(super) struct JoinHistory {
-    messages: Vec<(LogId, Stanza)>,
+    messages: Vec<RoomMessage>,
     /// The position before the first message.
     pub after: LogId,
 }
@@ -31,7 +32,7 @@ impl Room {
             wanted.until = session.start;
         }
         let messages = self.history.select(wanted, self.config.history_max, &self.jid);
-        let after = messages.first().map_or(self.last_message, |(id, _)| LogId(id.0.saturating_sub(1)));
+        let after = messages.first().map_or(self.last_message, |first| LogId(first.id.0.saturating_sub(1)));
         JoinHistory { messages, after }
     }
 
@@ -41,7 +42,7 @@ impl Room {
             Some(OccupantSignal::Rejoin { after, .. }) => self.position_of(after),
             _ => None,
         };
-        history.messages.is_empty() || position.is_some_and(|position| position < history.after)
+        history.messages.first().is_none_or(|first| position.is_some_and(|position| position < first.after))
     }
 
     /// Shows a client the history and the subject. Live messages follow.
@@ -55,7 +56,7 @@ impl Room {
         let has_session = self.occupants.session_of(client).is_some_and(|session| session.id != 0);
         let start = self.ids.encode(self.last_message);
         let mut after = self.ids.encode(history.after);
-        for (id, mut message) in history.messages {
+        for RoomMessage { id, stanza: mut message, .. } in history.messages {
             if has_session {
                 let id = self.ids.encode(id);
                 OccupantSignal::Message { after: &after, id: Some(&id) }.add_to(&mut message);

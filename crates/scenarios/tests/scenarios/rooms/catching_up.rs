@@ -228,19 +228,38 @@ fn repeated_join_skips_no_message() {
     }
 }
 
+fn join_with_last_message() -> String {
+    join("bob").replace("/></presence>", "><history maxstanzas='1'/></x></presence>")
+}
+
 #[test]
 fn repeated_join_skips_no_message_that_is_older_than_its_history() {
-    let last_message = "<history maxstanzas='1'/></x></presence>";
     for (missed, expected) in [(&[][..], &["1", "5"][..]), (&["2", "3", "4"], &["2", "3", "4", "5"])] {
         let mut scenario = new_scenario();
         for body in missed {
             sends_undelivered(&mut scenario, body);
         }
-        scenario.sends(B, &join("bob").replace("/></presence>", &format!(">{last_message}")));
+        scenario.sends(B, &join_with_last_message());
         scenario.advance_time(5);
         scenario.sends(A, &super::says("5"));
         assert_eq!(texts(&mut scenario, B), expected);
     }
+}
+
+/// The account sends the request before the message returns, so the request names the position before it.
+#[test]
+fn repeated_join_right_after_a_message_has_it_in_its_history() {
+    let mut scenario = new_scenario();
+    // Ids follow the clock, so this leaves a gap between those of the two messages.
+    scenario.advance_time(1);
+    let message = sends_undelivered(&mut scenario, "2");
+    scenario.cut_off = Some((key(B), Vec::new()));
+    scenario.sends(B, &join_with_last_message());
+    let pong = scenario.cut_off.as_mut().and_then(|(_, held)| held.pop());
+    scenario.dispatch(key(B), EntityEvent::Relay(pong.expect("a ping confirms the first join")));
+    let (_, response) = scenario.cut_off.take().expect("it was set");
+    reach_bob(&mut scenario, [vec![message], response].concat());
+    assert_eq!(texts(&mut scenario, B), ["2", "2"]);
 }
 
 fn bob_leaves(scenario: &mut Scenario) {
