@@ -144,7 +144,14 @@ def was_desk_held_back(match: re.Match[str], history: History) -> bool:
     if match["state"] == "online":
         return not was_online and any(element["<"] == "success" for element in history.new[-1].get(desk, []))
     received = [element["<"] for observed in history.new for element in observed.get(desk, [])]
-    return was_online and received[-1:] == ["end"]
+    actions = [step["action"] for step in history.steps if step.get("device") == desk]
+    return was_online and (received[-1:] == ["end"] or actions[-1:] == ["lose link"])
+
+
+def has_unstamped_placeholder(match: re.Match[str], history: History) -> bool:
+    """True if the device has got an empty message without a delay, in place of one that a block withdrew."""
+    return any(element["<"] == "message" and all(key[0] in "<@" for key in element)
+               for element in history.new[-1][match["device"]])
 
 
 CORRECTIONS = [
@@ -167,11 +174,16 @@ CORRECTIONS = [
       for steps in UNLIFTED for person in PEOPLE),
     Correction("a restriction stays", CHANGELOG.name, "A restriction stays when a person leaves",
                after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
-               lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}"]),
+               lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}",
+                      r' > sheet\.import > result > body > kind: was "conflict", is "unavailable"$']),
     Correction("a restricted person goes offline for a former contact", "RFC 6121",
                """MUST send a presence stanza of type "unavailable" from all of the contact's online resources""",
                after=[RESTRICTING, f'"{LEAVING}"'],
                lines=[rf' > {LEAVING} > \S+: further \{{"<": "presence", .*"@type": "unavailable"\}}$']),
+    Correction("an acknowledgement waits with that presence for a sleeping client", "RFC 6121",
+               """MUST send a presence stanza of type "unavailable" from all of the contact's online resources""",
+               after=[RESTRICTING, '"sleep"', f'"{LEAVING}"', '"wait"'], diverges=True,
+               lines=[r' > sessions > peer: was null, is "<random>"$']),
     # The release has warned of each such combination.
     *(Correction("everybody leaves restricted accounts out", CHANGELOG.name,
                  "leaves restricted accounts out", after=list(after), diverges=True,
@@ -215,6 +227,11 @@ CORRECTIONS = [
                after=['"restart"|"lose link"', '"announce".*"online": true'], diverges=True,
                lines=[r" > announce > result > \w+ > sent: was (?P<old>\d+), is (?P<new>\d+)$"],
                holds=lambda match, _history: int(match["new"]) < int(match["old"])),
+    Correction("a count has the resumable accounts apart", CHANGELOG.name,
+               "Add `resumable` to `online` to get the old number", after=[],
+               lines=[r" > user\.count > result > \w+ > online: was (?P<old>\d+), is (?P<new>\d+)$"],
+               holds=lambda match, history: re.findall(r'"resumable": (\d+)', json.dumps(history.new[-1]["result"]))
+               == [str(int(match["old"]) - int(match["new"]))]),
     Correction("friends have no request waiting", "docs/accounts.md", "(contact list) without a request",
                after=["<presence id='$id' type='subscribe'", r'"user\.befriend"'],
                lines=[r': (missing |lacks \S+presence: \[)\{"<": "presence", [^}]*"@id": "(?P<id>step\d+)",'
@@ -226,6 +243,9 @@ CORRECTIONS = [
                after=["<message id='$id'", "<block [^>]*>.*jid='$sender'"], holds=is_sender_blocked,
                lines=[r' > user\.export > .* > offline-messages > \S+message: further '
                       r'\{"<": "message", "@from": "(?P<sender>[^"/]+)[^"]*", "@id": "(?P<id>step\d+)"']),
+    Correction("a held message is replaced at the resumption", CHANGELOG.name,
+               "holds back the sender's offline messages", after=['"lose link"', "<block "],
+               lines=[r" > (?P<device>\w+/[\w-]+): lacks \{urn:xmpp:delay\}delay: "], holds=has_unstamped_placeholder),
 ]
 
 
