@@ -148,6 +148,12 @@ def was_desk_held_back(match: re.Match[str], history: History) -> bool:
     return was_online and (received[-1:] == ["end"] or actions[-1:] == ["lose link"])
 
 
+def has_phone_gone(match: re.Match[str], history: History) -> bool:
+    """True if an event has this cause for the phones' tag."""
+    return any(one.get("resource") == "phone" and one.get("cause") == match["cause"]
+               for one in objects_in(history.new[-1]["events"]))
+
+
 def has_unstamped_placeholder(match: re.Match[str], history: History) -> bool:
     """True if the device has got an empty message without a delay, in place of one that a block withdrew."""
     return any(element["<"] == "message" and all(key[0] in "<@" for key in element)
@@ -209,6 +215,10 @@ CORRECTIONS = [
                  after=[f'"{person}/{phone}"' for phone in phones],
                  lines=[rf' > events: missing .*"resource": "phone/{person}\d".*"device\.o(n|ff)line"'])
       for phones in permutations(["phone-1", "phone-2"]) for person in PEOPLE),
+    *(Correction("the last phone decides the cause", CHANGELOG.name, "Clients that share a tag are one device",
+                 after=[f'"{person}/{phone}"' for phone in phones], holds=has_phone_gone,
+                 lines=[r' > events > data > cause: was "\w+", is "(?P<cause>\w+)"$'])
+      for phones in permutations(["phone-1", "phone-2"]) for person in PEOPLE),
     *(Correction("a second phone delays no login", CHANGELOG.name, "Clients that share a tag are one device",
                  after=[f'"$person/{phone}"' for phone in phones], holds=was_desk_held_back,
                  lines=[r' > events: further \{"data": \{"account": "(?P<person>\w+)@[^}]*"resource": "desk"\}'
@@ -232,6 +242,11 @@ CORRECTIONS = [
                lines=[r" > user\.count > result > \w+ > online: was (?P<old>\d+), is (?P<new>\d+)$"],
                holds=lambda match, history: re.findall(r'"resumable": (\d+)', json.dumps(history.new[-1]["result"]))
                == [str(int(match["old"]) - int(match["new"]))]),
+    Correction("a room's last message is reported as missed", "docs/webhooks.md",
+               "If none of the person's clients is connected, the event is sent within 5 seconds",
+               after=["<message id='$id'"],
+               lines=[r' > room\.destroy > events: further .*"message_id": "(?P<id>step\d+)"'
+                      r'.*"room\.message\.missed"\}$']),
     Correction("friends have no request waiting", "docs/accounts.md", "(contact list) without a request",
                after=["<presence id='$id' type='subscribe'", r'"user\.befriend"'],
                lines=[r': (missing |lacks \S+presence: \[)\{"<": "presence", [^}]*"@id": "(?P<id>step\d+)",'
