@@ -9,6 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import permutations
 from string import Template
 from typing import Any
@@ -76,6 +77,7 @@ STILL_RESTRICTED = [r': further \{.*("condition": "|xmpp-stanzas\})forbidden"',
                     r'(: missing \{"<": "message", "@from|chat\.list > .*: missing .*"from)": "\w+@rooms\.']
 # Before the upgrade is finished, the status is 409.
 REFUSED = r"result > (status: was 200, is (409|422)|exit code: was 0, is 1)$"
+UNAVAILABLE_RULE = """MUST send a presence stanza of type "unavailable" from all of the contact's online resources"""
 FAILURE_KEYS = ["skipped", "bad_rows", "failure"]
 
 
@@ -91,6 +93,12 @@ def objects_in(value: Any) -> Iterator[dict[str, Any]]:
     if isinstance(value, list):
         for item in value:
             yield from objects_in(item)
+
+
+def is_difference_in(key: str, match: re.Match[str], history: History) -> bool:
+    """True if the new result has this key once, and its value is the old count minus the new one."""
+    values = re.findall(rf'"{key}": (\d+)', json.dumps(history.new[-1]["result"]))
+    return values == [str(int(match["old"]) - int(match["new"]))]
 
 
 def are_failures_reported(_match: re.Match[str], history: History) -> bool:
@@ -182,12 +190,10 @@ CORRECTIONS = [
                after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
                lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}",
                       r' > sheet\.import > result > body > kind: was "conflict", is "unavailable"$']),
-    Correction("a restricted person goes offline for a former contact", "RFC 6121",
-               """MUST send a presence stanza of type "unavailable" from all of the contact's online resources""",
+    Correction("a restricted person goes offline for a former contact", "RFC 6121", UNAVAILABLE_RULE,
                after=[RESTRICTING, f'"{LEAVING}"'],
                lines=[rf' > {LEAVING} > \S+: further \{{"<": "presence", .*"@type": "unavailable"\}}$']),
-    Correction("an acknowledgement waits with that presence for a sleeping client", "RFC 6121",
-               """MUST send a presence stanza of type "unavailable" from all of the contact's online resources""",
+    Correction("an acknowledgement waits with that presence for a sleeping client", "RFC 6121", UNAVAILABLE_RULE,
                after=[RESTRICTING, '"sleep"', f'"{LEAVING}"', '"wait"'], diverges=True,
                lines=[r' > sessions > peer: was null, is "<random>"$']),
     # The release has warned of each such combination.
@@ -204,8 +210,7 @@ CORRECTIONS = [
     Correction("counts are of what has changed", CHANGELOG.name, "Add `unchanged` to get the old number", after=[],
                lines=[r" > (user\.(enable-many|disable-many|trash|restore)|group\.move) > result"
                       r" > \w+ > changed: was (?P<old>\d+), is (?P<new>\d+)$"],
-               holds=lambda match, history: re.findall(r'"unchanged": (\d+)', json.dumps(history.new[-1]["result"]))
-               == [str(int(match["old"]) - int(match["new"]))]),
+               holds=partial(is_difference_in, "unchanged")),
     Correction("room.set keeps a ban", CHANGELOG.name, "`room.set` keeps the ban of a person whom it lists",
                after=['"outcast"', r'"room\.set"'],
                lines=[r' > room\.set > .* > members > affiliation: was "\w+", is "outcast"$'], diverges=True),
@@ -240,8 +245,7 @@ CORRECTIONS = [
     Correction("a count has the resumable accounts apart", CHANGELOG.name,
                "Add `resumable` to `online` to get the old number", after=[],
                lines=[r" > user\.count > result > \w+ > online: was (?P<old>\d+), is (?P<new>\d+)$"],
-               holds=lambda match, history: re.findall(r'"resumable": (\d+)', json.dumps(history.new[-1]["result"]))
-               == [str(int(match["old"]) - int(match["new"]))]),
+               holds=partial(is_difference_in, "resumable")),
     Correction("a room's last message is reported as missed", "docs/webhooks.md",
                "If none of the person's clients is connected, the event is sent within 5 seconds",
                after=["<message id='$id'"],
