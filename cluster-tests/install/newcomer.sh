@@ -30,7 +30,7 @@ follow install.md "4. Install" first
 follow install.md "5. Create accounts" first
 follow install.md "Check the installation" first
 # Others reach this network no more than any private one. But they would find the server, and trust it.
-! stentor check dns example.org >found
+fails stentor check dns example.org >found
 grep '_xmpps-server._tcp.example.org SRV: example.org:5270' found
 grep -m 1 'Certificate: valid for this name' found
 stentor console | grep '^http://127.0.0.1:5281/console/login/'
@@ -77,7 +77,7 @@ PYTHON
 
 step "A secret that root can read, and the server cannot"
 chgrp root /etc/stentor/certificates.secret
-! stentor check >refused 2>&1
+fails stentor check >refused 2>&1
 grep 'Permission denied' refused
 chgrp stentor /etc/stentor/certificates.secret
 stentor check
@@ -323,7 +323,7 @@ inside stentor user show juliet@example.org
 inside stentor stop
 wait $container
 rm /var/lib/stentor/stentor.toml
-! inside stentor-container >refused 2>&1
+fails inside stentor-container >refused 2>&1
 grep 'is it the right volume?' refused
 
 step "What compose.cluster.yaml does"

@@ -39,6 +39,11 @@ eventually() {
     "$@"
 }
 
+# fails COMMAND...: true if the command fails. `set -e` ignores a bare `! COMMAND`.
+fails() {
+    ! "$@"
+}
+
 # prints PATTERN COMMAND...: true if the command prints the pattern, whatever its exit code. Otherwise shows its output.
 prints() {
     "${@:2}" >printed 2>&1 || true
