@@ -1,8 +1,9 @@
 //! `stentor user ban` and `ban-many`: stop spammers, and remove what they have sent.
 //!
 //! A ban first locks its addresses out. The archive of a local account then leads to its messages
-//! (`known_places.rs`). Where that proves nothing, all accounts and rooms are searched (`search.rs`). A small server
-//! searches at once, and a larger one [in the background](super::cleanups). `docs/decisions/0034-chores.md` has the reasons.
+//! (`known_places.rs`). Where that proves nothing, all accounts and rooms are searched (`search.rs`). On a small server,
+//! the command waits for that search. On a larger one, it runs as a [background job](super::cleanups).
+//! `docs/decisions/0034-chores.md` gives the reasons.
 
 mod known_places;
 mod lockout;
