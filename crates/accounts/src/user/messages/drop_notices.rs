@@ -4,7 +4,6 @@
 //! that it replaces. At most one of each kind waits, or for notifications one of each subscription. It does not count
 //! towards the quota.
 
-use super::inbox_kind::InboxEntryKind;
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::Hosts;
@@ -125,21 +124,15 @@ impl User {
         self.store_drop_notice(now, DroppedKind::Notices, now.unix, effects);
     }
 
-    /// Tells a subscriber and the backend that notifications of a node were dropped, unless an unread notice says so.
+    /// Tells a subscriber and the backend that notifications of a node were dropped, unless a waiting notice says so.
     ///
     /// The notice is a headline, so it is no chat message, and wakes nobody. It waits all the same.
     pub(super) fn report_gap(&mut self, now: Now, subject: &NotificationSubject, effects: &mut Effects) {
         let kind = DroppedKind::Notifications;
         let is_remote = subject.is_remote(&self.hosts);
-        // A connected client may have read these before this gap.
-        let in_flight = self.held_by_connected();
         let mut named = 0;
         let mut has_general_notice = false;
-        for (id, entry) in &self.inbox.waiting {
-            if entry.kind != InboxEntryKind::DropNotice(kind) || entry.is_delivered || in_flight.contains(id)
-            {
-                continue;
-            }
+        for entry in self.inbox.unsent_notices(kind) {
             match entry.subject.as_deref() {
                 Some(known) if known.has_same_subscription(subject) => return,
                 Some(_) => named += usize::from(entry.is_of_remote_node == is_remote),
@@ -166,7 +159,7 @@ impl User {
 
     /// Stores a notice, unless one of this kind waits. `since` is the time of the first message that was dropped.
     fn store_drop_notice(&mut self, now: Now, kind: DroppedKind, since: u64, effects: &mut Effects) {
-        if self.inbox.has_notice(kind) {
+        if self.inbox.unsent_notices(kind).next().is_some() {
             return;
         }
         // Some apps hide headlines, so the notice is a chat message.

@@ -335,11 +335,12 @@ impl Inbox {
         if is_ordinary_notification(stanza) { self.notifications } else { self.messages }
     }
 
-    /// True if a notice of this kind waits for a client.
-    pub(super) fn has_notice(&self, kind: DroppedKind) -> bool {
-        self.waiting
-            .values()
-            .any(|waiting| waiting.kind == InboxEntryKind::DropNotice(kind) && !waiting.is_delivered)
+    /// The notices of this kind that a client has yet to get, so that they also cover a new loss. One that a stream holds
+    /// does not: its client may have read it before, and can acknowledge it even after a lost connection.
+    pub(super) fn unsent_notices(&self, kind: DroppedKind) -> impl Iterator<Item = &InboxEntry> {
+        self.waiting.values().filter(move |entry| {
+            entry.kind == InboxEntryKind::DropNotice(kind) && !entry.is_delivered && entry.holders == 0
+        })
     }
 
     /// The entries that no client has, in order.

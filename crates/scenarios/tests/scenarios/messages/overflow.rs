@@ -149,3 +149,24 @@ fn evictions_cause_one_notice_for_each_absence_and_a_log_line() {
     }
     assert_eq!(waiting(&mut scenario).1.len(), 1);
 }
+
+#[test]
+fn eviction_is_reported_again_if_a_lost_connection_was_sent_its_notice() {
+    let mut scenario = Scenario::archiving();
+    scenario.hosts_mut().limits.online_messages_max = OFFLINE_MESSAGES_MAX;
+    let mut scenario = full(scenario, "<body>hi</body>");
+    assert!(is_accepted(&mut scenario, ROMEO, "new", "<body>hi</body>"));
+    scenario.connects(JULIET);
+    scenario.enables_sm(JULIET, true);
+    scenario.sends(JULIET, "<presence/>");
+    let read = scenario.take(JULIET);
+    assert_eq!(read.concat().matches("your message archive").count(), 1);
+
+    scenario.loses_connection(JULIET);
+    scenario.clear();
+    for number in 0..2 * OFFLINE_MESSAGES_MAX {
+        assert!(is_accepted(&mut scenario, ROMEO, &format!("later{number}"), "<body>hi</body>"));
+    }
+    scenario.resumes(JULIET, read.len() as u32);
+    assert_eq!(scenario.take(JULIET).concat().matches("your message archive").count(), 1);
+}

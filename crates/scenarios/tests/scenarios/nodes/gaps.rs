@@ -110,6 +110,26 @@ fn stream_that_is_resumed_ends_with_the_newest_value() {
 }
 
 #[test]
+fn gap_is_reported_again_if_a_lost_connection_was_sent_its_notice() {
+    let mut scenario = with_readings_and_alarms(FRANCISCO);
+    scenario.hosts_mut().limits.online_messages_max = 4;
+    scenario.reconfigures();
+    scenario.enables_sm(FRANCISCO, true);
+    let mut handled = 0;
+    for day in 0..2 {
+        scenario.loses_connection(FRANCISCO);
+        for id in 0..8 {
+            publishes_to(&mut scenario, "readings", &format!("{day}-{id}"), "a");
+        }
+        scenario.resumes(FRANCISCO, handled);
+        let got = seen(&mut scenario);
+        assert_eq!(got.iter().filter(|seen| *seen == "gap readings").count(), 1, "{got:?}");
+        assert_eq!(gaps(&mut scenario).len(), 1);
+        handled += got.len() as u32;
+    }
+}
+
+#[test]
 fn offline_messages_keep_no_notification_out() {
     let mut scenario = with_readings_and_alarms(ACCOUNT);
     scenario.closes(FRANCISCO);
