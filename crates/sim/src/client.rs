@@ -127,7 +127,7 @@ impl SimClient {
             uses_sm,
             // A client that cannot resume does not acknowledge errors before it sends again, so there must be room
             // for them.
-            resumes: random.chance(850) || sim.plan.errors_max < 100,
+            resumes: random.chance(850) || !sim.plan.has_room_for_errors(),
             has_early_presence: random.chance(200),
             ack_rate: *random.pick(&[1_000, 1_000, 700, 200]).unwrap_or(&1_000),
             read_delay_max: *random.pick(&[0, 0, 20, 3_000]).unwrap_or(&0),

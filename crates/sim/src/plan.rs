@@ -82,6 +82,11 @@ impl SimPlan {
         self.stores_messages && self.offline_messages_max >= 1_000 && self.burst == 0
     }
 
+    /// True if an account can store the errors of all messages that a client sends again at a login.
+    pub(crate) fn has_room_for_errors(&self) -> bool {
+        self.errors_max >= 100 && (self.burst == 0 || self.offline_messages_max >= EVICTING_LIMIT_MIN)
+    }
+
     pub(crate) fn new(sim_rng: &mut SimRng, options: SimOptions) -> Self {
         let mut plan = match options.members {
             1 => Self::standalone(sim_rng),
