@@ -155,13 +155,6 @@ impl DeviceChecker {
         }
     }
 
-    /// A notification was settled by a stream without management, so its client may never read it.
-    pub(crate) fn on_handed_over(&mut self, client: usize, id: SimMessageId) {
-        if let Some(item) = self.items.get_mut(&id) {
-            item.awaited.retain(|other| *other != client);
-        }
-    }
-
     /// A client gets the copy of a message that its account has sent.
     ///
     /// # Errors

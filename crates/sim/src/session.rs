@@ -203,7 +203,7 @@ impl SimSession {
             if let ToSession::Outbound { stanza, .. } = &message
                 && !self.was_managed
             {
-                sim.record_handed_over(self.client, stanza);
+                sim.history.handed_over(stanza, sim.queue.now());
             }
             return;
         }
@@ -228,7 +228,7 @@ impl SimSession {
                 };
                 attached.on_sent(&stanza, entry, waiting, sim.time().unix);
                 if !attached.is_managed() {
-                    sim.record_handed_over(self.client, &stanza);
+                    sim.history.handed_over(&stanza, sim.queue.now());
                 }
                 self.outbound += 1;
                 self.write(FromServer::Stanza(stanza, self.outbound), sim);

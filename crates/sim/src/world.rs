@@ -164,8 +164,7 @@ impl Simulation {
         sim.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
         sim.scripts = options.has_scripts.then(Default::default);
         sim.abandoned_resources = options.has_abandoned_logins.then(Vec::new);
-        // An account keeps the messages of a silent client only up to half of its quota.
-        if options.has_abandoned_logins && sim.plan.has_room_in_inboxes() {
+        if options.has_abandoned_logins && sim.plan.stores_messages {
             sim.history.check_silent_clients();
         }
         sim.disk.inject_bugs(options.injected_bugs);

@@ -174,7 +174,6 @@ impl ArbiterDriver for SimDriver<'_> {
     fn write(&mut self, mut set: WriteSet, offer: Option<Arc<CommitOffer>>) {
         self.arbiter.hosts.injected_bugs.corrupt_writes(&mut set);
         self.sim.check_level(&set.owner, set.epoch, self.arbiter.hosts.level);
-        self.sim.record_entries_settled_at_once(&set);
         // All arbiters write into one queue.
         self.sim.send(SimEndpoint::Process, SimEndpoint::Store, ClusterMemberEvent::Set(set));
         if let Some(offer) = offer {

@@ -6,7 +6,7 @@ use crate::context::{SimContext, SimMessageId};
 use crate::devices::{NodeNotification, SubscriptionState};
 use crate::history::ObservedDelivery;
 use crate::member::DOMAIN;
-use stentor_engine::{EntityKey, StoreWrite, WriteSet};
+use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
 /// The prefix of the ids of items, and of the requests that publish them. The [`SimMessageId`] follows.
@@ -45,56 +45,7 @@ fn is_gap_notice(stanza: &str) -> bool {
     stanza.contains(" id='offline-dropped-notifications-")
 }
 
-/// The client with a stable resource to which the message in this log entry is addressed.
-fn addressed_client(entry: &str) -> Option<usize> {
-    let (_, rest) = entry.split_once("<message to='")?;
-    rest.split('\'').next()?.split_once("/r")?.1.parse().ok()
-}
-
 impl SimContext {
-    /// A stanza was sent to a client's stream without management.
-    pub(crate) fn record_handed_over(&mut self, client: usize, stanza: &[u8]) {
-        self.history.handed_over(stanza, self.queue.now());
-        self.record_unkept_notification(client, stanza);
-    }
-
-    /// An account removes an entry in the write that appends it, as it does for a stream without management. The
-    /// session may never get the stanza, if a process dies or a link is full.
-    pub(crate) fn record_entries_settled_at_once(&mut self, set: &WriteSet) {
-        if !self.may_drop_notifications() {
-            return;
-        }
-        for write in &set.writes {
-            if let StoreWrite::Amend { id, value: None } = write
-                && let Some(entry) = set.writes.iter().find_map(|write| match write {
-                    StoreWrite::Append(append) if append.id == *id => Some(&append.value),
-                    _ => None,
-                })
-                && let Some(client) = addressed_client(&String::from_utf8_lossy(entry))
-            {
-                self.record_unkept_notification(client, entry);
-            }
-        }
-    }
-
-    /// If a login is abandoned, the account keeps a notification only up to half of its quota (`docs/protocol.md`).
-    fn may_drop_notifications(&self) -> bool {
-        self.abandoned_resources.is_some() && !self.plan.has_room_in_inboxes()
-    }
-
-    fn record_unkept_notification(&mut self, client: usize, stanza: &[u8]) {
-        if !self.may_drop_notifications() {
-            return;
-        }
-        let text = String::from_utf8_lossy(stanza);
-        let Some(devices) = &mut self.devices else { return };
-        if let Some(id) = notified_item(&text) {
-            devices.on_handed_over(client, id);
-        } else if is_gap_notice(&text) {
-            devices.on_gap_notice(client, self.history.newest_position_in_node());
-        }
-    }
-
     /// An entity has sent this stanza, which may be the node's last item. Only that has a delay of the service.
     pub(crate) fn record_last_item(&mut self, stanza: &Stanza) {
         let Some(devices) = &mut self.devices else { return };

@@ -30,18 +30,6 @@ const PAGE_SIZE: u32 = 50;
 /// Milliseconds between a client's first stanza and its first presence. After that, it gets messages to its full
 /// address even without presence.
 const INITIAL_PRESENCE_TIMEOUT: u64 = 3_000;
-/// Milliseconds between binding and the first message, for a client that sends nothing. In this time it can enable
-/// stream management, without which a message is lost if the connection breaks.
-const FIRST_STANZA_TIMEOUT: u64 = 3_000;
-
-impl Resource {
-    /// The client has sent nothing since it was bound. Stored messages wait a moment for it.
-    pub(crate) fn begin_silent(&mut self, effects: &mut Effects) {
-        self.delivery_mode = DeliveryMode::Silent;
-        self.is_silent = true;
-        UserTimer::Silence(self.attachment).set(FIRST_STANZA_TIMEOUT, effects);
-    }
-}
 
 impl InboxEntry {
     /// True if its address names this resource. A notification for a device also reaches each resource with that tag.
@@ -170,40 +158,9 @@ impl User {
         resource.end_offer(id);
         let is_unmanaged = resource.deliver_entry(bytes, StanzaSource::Log(id), oldest, effects);
         if is_unmanaged {
-            self.record_received(index, id);
+            self.record_sent_unmanaged(index, id, effects);
         } else {
             self.hold_entry(id);
-        }
-    }
-
-    /// Records an entry that a session hands over as delivered. A stream that was resumed, or waits for that, also
-    /// names the entries of other clients. A silent client has only got messages to its full address, and carbon
-    /// copies if it asked for them in its login (XEP-0386).
-    pub(crate) fn restore_received(&mut self, index: usize, id: LogId) {
-        let waiting = self.inbox.waiting.get(&id);
-        let may_be_unread = |resource: &Resource| {
-            waiting.is_some_and(|waiting| waiting.is_addressed_to(resource)) || resource.wants_carbons()
-        };
-        if self.resources.get(index).is_some_and(may_be_unread) {
-            self.record_received(index, id);
-        } else {
-            self.mark_delivered(id);
-        }
-    }
-
-    /// Records that a resource got an entry, and that no acknowledgement of it is outstanding. If the client is silent,
-    /// its connection may be dead. Then the entry is kept until the client shows that it reads.
-    fn record_received(&mut self, index: usize, id: LogId) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        // A client that only listens must not fill its inbox.
-        let is_unconfirmed =
-            resource.is_silent && resource.unread.len() < self.hosts.limits.offline_messages_max / 2;
-        match self.inbox.waiting.get_mut(&id) {
-            Some(waiting) if is_unconfirmed && !waiting.is_delivered => {
-                waiting.hold();
-                resource.unread.push(id);
-            }
-            _ => self.mark_delivered(id),
         }
     }
 
@@ -310,13 +267,17 @@ impl User {
     /// The client of a resource has sent something. From then on, it can get messages to its full address. If older
     /// messages are stored, it waits for its first presence, which brings them.
     pub(crate) fn on_client_activity(&mut self, index: usize, effects: &mut Effects) {
+        let Some(resource) = self.resources.get(index) else { return };
+        let is_first = resource.delivery_mode == DeliveryMode::Silent;
+        let may_be_paused = resource.is_silent;
         // On a managed stream, only an acknowledgement proves that the client reads.
-        if self.resources.get(index).is_some_and(|resource| resource.management.is_none()) {
+        if resource.management.is_none() {
             self.confirm_read(index);
         }
-        let is_first = self.resources.get(index).is_some_and(|r| r.delivery_mode == DeliveryMode::Silent);
         if is_first && !self.expect_first_presence(index, effects) {
             self.start_delivery(index, effects);
+        } else if may_be_paused {
+            self.continue_catch_up(index, effects);
         }
     }
 
@@ -360,26 +321,6 @@ impl User {
             if self.resources.get(index).is_some_and(is_new) && self.comes_with_presence(id, index) {
                 self.await_presence(index);
             }
-        }
-    }
-
-    /// The client has shown that it reads what it was sent without stream management.
-    pub(crate) fn confirm_read(&mut self, index: usize) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.is_silent = false;
-        let unread = std::mem::take(&mut resource.unread);
-        for id in unread.iter() {
-            self.on_entry_acknowledged(*id);
-        }
-    }
-
-    /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.
-    pub(crate) fn on_silence_timeout(&mut self, attachment: u64, effects: &mut Effects) {
-        let is_match = |resource: &Resource| {
-            resource.attachment == attachment && resource.delivery_mode == DeliveryMode::Silent
-        };
-        if let Some(index) = self.resources.iter().position(is_match) {
-            self.start_delivery(index, effects);
         }
     }
 

@@ -19,6 +19,7 @@ mod relayed_authors;
 mod rfc_6121_delivery;
 mod sending;
 mod settle;
+mod silence;
 mod stranded;
 mod transfer;
 mod xep_0280_carbons;

@@ -330,6 +330,7 @@ impl Resource {
         });
         is_full
             || self.is_leaving
+            || self.is_paused(limits)
             || self.sent - self.flushed >= UNFLUSHED_MAX
             || self.unflushed_bytes >= UNFLUSHED_BYTES_MAX
     }

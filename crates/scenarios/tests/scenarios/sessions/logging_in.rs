@@ -53,6 +53,52 @@ fn client_that_only_listens_gets_its_messages() {
     assert_eq!(got(&mut scenario, ALICE), ["n"]);
 }
 
+/// Alice has bound her resource and is silent. More messages wait for her than she may get without showing that she reads.
+fn silent_with_backlog() -> (Scenario, Vec<String>) {
+    let limits = UserLimits { offline_messages_max: 8, online_messages_max: 8, ..UserLimits::default() };
+    let mut scenario = Scenario::with_limits(limits);
+    scenario.come_online(&[BOB]);
+    scenario.account("alice@a.example");
+    scenario.connects(ALICE);
+    let ids: Vec<String> = (0..8).map(|id| id.to_string()).collect();
+    for id in &ids {
+        writes(&mut scenario, ALICE, id);
+    }
+    scenario.advance_time(3);
+    (scenario, ids)
+}
+
+#[test]
+fn silent_connection_loses_no_message_of_a_full_inbox() {
+    let (mut scenario, ids) = silent_with_backlog();
+    scenario.loses_connection(ALICE);
+    scenario.clear();
+    scenario.connects(ALICE);
+    scenario.sends(ALICE, "<presence/>");
+    assert_eq!(got(&mut scenario, ALICE), ids);
+}
+
+#[test]
+fn client_that_only_listens_gets_a_full_inbox_after_it_answers_a_ping() {
+    type Answer = fn(&mut Scenario, &str);
+    let answers: [Answer; 3] = [
+        |scenario, id| scenario.sends(ALICE, &format!("<iq type='result' id='{id}' to='a.example'/>")),
+        |scenario, id| {
+            let error = "<error type='cancel'><service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
+            scenario.sends(ALICE, &format!("<iq type='error' id='{id}' to='a.example'>{error}</iq>"));
+        },
+        |scenario, _| scenario.enables_sm(ALICE, true),
+    ];
+    for answer in answers {
+        let (mut scenario, ids) = silent_with_backlog();
+        let first = scenario.take(ALICE);
+        let [_, _, _, _, ping] = &*first else { panic!("{first:?}") };
+        assert!(ping.contains("urn:xmpp:ping"), "{ping}");
+        answer(&mut scenario, ping.split_once(" id='").unwrap().1.split_once('\'').unwrap().0);
+        assert_eq!(got(&mut scenario, ALICE), ids[4..]);
+    }
+}
+
 /// The client is silent because its connection hangs. Its `<enable/>` may still arrive after it has given up.
 #[test]
 fn silent_connection_loses_no_message() {
