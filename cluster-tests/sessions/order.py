@@ -100,10 +100,13 @@ def record(play: Play, results: Tree) -> None:
         page_entry = stanza.find("{urn:xmpp:mam:2}result")
         if (page := stanza.find("{urn:xmpp:mam:2}fin/{*}set")) is not None:
             leave_out_errors(page, archived_errors[stanza.get("id")])
+        request_id = stanza.get("id")
         if stanza.get("type") == "error":
             error = next(stanza.iterfind("{urn:xmpp:carbons:2}received/{*}forwarded/{*}message"), stanza)
+            # Errors of different recipients come in any order, and so do their copies.
+            request_id = error.get("id")
             # The recipient's refusal is blocked like its other stanzas, if it arrives after the block (XEP-0191 3.3).
-            if error.get("id") in racy_ids and error.find("{*}error/{*}service-unavailable") is not None:
+            if request_id in racy_ids and error.find("{*}error/{*}service-unavailable") is not None:
                 continue
             # Whether an error is archived depends on the account's settings when it arrives.
             error[:] = [child for child in error if child.tag != "{urn:xmpp:sid:0}stanza-id"]
@@ -116,7 +119,7 @@ def record(play: Play, results: Tree) -> None:
             stanza[:] = [child for child in stanza if (name_of(child), child.get("from")) != ("delay", home)]
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
-            label = f"{stanza.get('id')}: response to {client}"
+            label = f"{request_id}: response to {client}"
         elif page_entry is not None and page_entry.find(".//{*}error") is not None:
             # An error comes from the recipient, so later messages of the sender may be archived before it.
             archived_errors[page_entry.get("queryid")] += 1
