@@ -19,7 +19,9 @@ async function follow(page, other, name, fields, button) {
 // `change` gives the live page other parts than the server's. The next refresh must restore them, and leave the focus where it is.
 async function keepsFocus(page, change) {
   const parts = await page.$eval("[data-live]", (live) => [...live.children].map((part) => part.className).join());
-  await page.$eval(".member", (member) => {
+  // In one step, because a refresh replaces the card until it has the focus.
+  await page.evaluate(() => {
+    const member = document.querySelector(".member");
     // The card of a healthy server has no button.
     member.tabIndex = 0;
     member.focus();
