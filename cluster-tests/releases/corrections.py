@@ -132,6 +132,13 @@ def is_sender_blocked(match: re.Match[str], history: History) -> bool:
     return any(item.get("@action") == "deny" and item.get("@value") == match["sender"] for item in items)
 
 
+def is_sender_asleep(_match: re.Match[str], history: History) -> bool:
+    """True if the last step's device reads nothing, and so cannot show the error that it was sent."""
+    sender = history.steps[-1]["device"]
+    actions = [step["action"] for step in history.steps if step.get("device") == sender and step["action"] != "send"]
+    return actions[-1:] == ["sleep"]
+
+
 def is_desk_online(results: list[Any], person: str) -> bool:
     """What the events so far say."""
     types = [event["type"] for observed in results for event in observed["events"]
@@ -190,6 +197,9 @@ CORRECTIONS = [
                after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
                lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}",
                       r' > sheet\.import > result > body > kind: was "conflict", is "unavailable"$']),
+    Correction("a restriction stays for a sleeping sender", CHANGELOG.name, "A restriction stays when a person leaves",
+               after=[RESTRICTING, f'"{LEAVING}"'], holds=is_sender_asleep, diverges=True,
+               lines=[r' > send > events: missing .*"message\.received"\}$']),
     Correction("a restricted person goes offline for a former contact", "RFC 6121", UNAVAILABLE_RULE,
                after=[RESTRICTING, f'"{LEAVING}"'],
                lines=[rf' > {LEAVING} > \S+: further \{{"<": "presence", .*"@type": "unavailable"\}}$']),
@@ -229,6 +239,12 @@ CORRECTIONS = [
                  lines=[r' > events: further \{"data": \{"account": "(?P<person>\w+)@[^}]*"resource": "desk"\}'
                         r'.*"device\.(?P<state>online|offline)"\}$'])
       for phones in permutations(["phone-1", "phone-2"])),
+    *(Correction("a moved registration outlasts its first phone", CHANGELOG.name,
+                 "To silence one of two such phones, register the new phone's token",
+                 after=[r'"push\.register".*"$person@.*"resource": "phone"', f'"$person/{phone}"', r'"client\.remove"'],
+                 lines=[r' > (push_resources: further |push\.test > .*: further .*"resource": )'
+                        r'"phone/(?P<person>[a-z]+)\d"'], diverges=True)
+      for phone in ["phone-1", "phone-2"]),
     Correction("Android counts its notifications", CHANGELOG.name, "has no `notification_count`", after=[],
                lines=[r" > pushes > android > notification: lacks notification_count: \d+$"]),
     Correction("a reported failure is audited as one", CHANGELOG.name, "has the outcome `failed` in the audit log",
@@ -246,6 +262,9 @@ CORRECTIONS = [
                "Add `resumable` to `online` to get the old number", after=[],
                lines=[r" > user\.count > result > \w+ > online: was (?P<old>\d+), is (?P<new>\d+)$"],
                holds=partial(is_difference_in, "resumable")),
+    Correction("a request is listed", CHANGELOG.name, "`contact.list` also lists contact requests",
+               after=["type='subscribe'"],
+               lines=[r' > contact\.list > result > .*: further .*"is_request_only": true']),
     Correction("a room's last message is reported as missed", "docs/webhooks.md",
                "If none of the person's clients is connected, the event is sent within 5 seconds",
                after=["<message id='$id'"],
@@ -265,6 +284,11 @@ CORRECTIONS = [
     Correction("a held message is replaced at the resumption", CHANGELOG.name,
                "holds back the sender's offline messages", after=['"lose link"', "<block "],
                lines=[r" > (?P<device>\w+/[\w-]+): lacks \{urn:xmpp:delay\}delay: "], holds=has_unstamped_placeholder),
+    Correction("a held message is bounced when its account is erased", CHANGELOG.name,
+               "holds back the sender's offline messages", diverges=True,
+               after=["<message id='$id'", r"""(<block |"block\.add").*['"]$sender"""],
+               lines=[r' > user\.delete(-many)? > \S+: further \{"<": "message", [^}]*"@id": "(?P<id>step\d+)",'
+                      r' "@to": "(?P<sender>[^"/]+)[^"]*", "@type": "error"']),
 ]
 
 
