@@ -241,10 +241,11 @@ CORRECTIONS = [
       for phones in permutations(["phone-1", "phone-2"])),
     *(Correction("a moved registration outlasts its first phone", CHANGELOG.name,
                  "To silence one of two such phones, register the new phone's token",
-                 after=[r'"push\.register".*"$person@.*"resource": "phone"', f'"$person/{phone}"', r'"client\.remove"'],
+                 after=[f'"$person/{first}"', r'"push\.register".*"$person@.*"resource": "phone"',
+                        f'"$person/{second}"', r'"client\.remove"'],
                  lines=[r' > (push_resources: further |push\.test > .*: further .*"resource": )'
                         r'"phone/(?P<person>[a-z]+)\d"'], diverges=True)
-      for phone in ["phone-1", "phone-2"]),
+      for first, second in permutations(["phone-1", "phone-2"])),
     Correction("Android counts its notifications", CHANGELOG.name, "has no `notification_count`", after=[],
                lines=[r" > pushes > android > notification: lacks notification_count: \d+$"]),
     Correction("a reported failure is audited as one", CHANGELOG.name, "has the outcome `failed` in the audit log",
