@@ -1,5 +1,5 @@
 //! The entities' part in routine admin tasks: the commands, their responses, and the store queries for them.
-//! For the design rationale, see `docs/decisions/0034-chores.md`.
+//! They are rare, so they have no index that would add a write to every message (`docs/decisions/0034-chores.md`).
 //!
 //! An [`AdminCommand`] is sent as JSON in a request. Each does a bounded batch of work, and can be retried.
 

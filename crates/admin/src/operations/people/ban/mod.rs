@@ -3,7 +3,7 @@
 //! A ban first locks its addresses out. The archive of a local account then leads to its messages
 //! (`known_places.rs`). Where that proves nothing, all accounts and rooms are searched (`search.rs`). On a small server,
 //! the command waits for that search. On a larger one, it runs as a [background job](super::cleanups).
-//! For the design rationale, see `docs/decisions/0034-chores.md`.
+//! An index by sender would add a write to every message, so there is none (`docs/decisions/0034-chores.md`).
 
 mod known_places;
 mod lockout;
